@@ -61,6 +61,22 @@ internal sealed class CommandException(ExitCode code, string problem, string? ad
 
     /// <summary>One of <see cref="Reasons"/>; null if the exit code says all that is known.</summary>
     public string? Reason { get; init; }
+
+    /// <summary>
+    /// Rebuilds an error from its whole message and the advice at the end of that message. If the message
+    /// does not end with the advice, all of it is the problem.
+    /// </summary>
+    public static CommandException FromMessage(
+        ExitCode code, string message, string? advice, string? reason = null)
+    {
+        string ending = $"; {advice}";
+        if (advice is null || !message.EndsWith(ending, StringComparison.Ordinal))
+        {
+            return new CommandException(code, message) { Reason = reason };
+        }
+
+        return new CommandException(code, message[..^ending.Length], advice) { Reason = reason };
+    }
 }
 
 /// <summary>The one place where exceptions become exit codes.</summary>

@@ -28,8 +28,8 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         if (volume.Filling is { } from)
         {
             throw new CommandException(ExitCode.Busy,
-                $"volume {volume.Name} exists, and is not yet filled from {from}; choose another name, or " +
-                $"give it up: qublk volume delete {volume.Name}");
+                $"volume {volume.Name} exists, and is not yet filled from {from}",
+                $"choose another name, or give it up: qublk volume delete {volume.Name}");
         }
     }
 
@@ -100,8 +100,8 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         TimeSpan patience = session.Value(Idempotency.IfNotExists) ? TimeSpan.MaxValue : TimeSpan.Zero;
         return await wait.BrieflyAsync(() => Task.FromResult(TryBind(place)), one => one is null, patience)
             ?? throw new CommandException(ExitCode.Busy,
-                $"another command on this host is creating volume {Name}; {Idempotency.IfNotExists.Name} " +
-                "waits for it");
+                $"another command on this host is creating volume {Name}",
+                $"{Idempotency.IfNotExists.Name} waits for it");
     }
 
     private static Socket? TryBind(UnixDomainSocketEndPoint place)
@@ -174,7 +174,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         if (!session.Value(Idempotency.IfNotExists) || found.Standing != VolumeStanding.Ready)
         {
             throw new CommandException(ExitCode.Busy,
-                $"volume {Name} exists already, and only a new volume can be filled; choose another name");
+                $"volume {Name} exists already, and only a new volume can be filled", "choose another name");
         }
 
         Idempotency.RequireSame(
@@ -190,7 +190,8 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         {
             throw new CommandException(ExitCode.Usage,
                 $"{source.Name} needs {ByteSize.Exact(needed)}, but --size is " +
-                $"{ByteSize.Exact(wanted.SizeBytes.Value)}; leave it out, or give more");
+                $"{ByteSize.Exact(wanted.SizeBytes.Value)}",
+                "leave it out, or give more");
         }
 
         if (block != blockBytes)
@@ -244,7 +245,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         }
         catch (Exception failure) when (failure is OperationCanceledException or CommandException)
         {
-            string why = failure is CommandException ? failure.Message.Split("; ")[0]
+            string why = failure is CommandException refusal ? refusal.Problem
                 : $"no answer within {s_abandonLimit.TotalSeconds} s";
             return $"volume {Name} remains ({why}); repeat this command, or see " +
                 $"'qublk volume explain {Name}'";

@@ -77,7 +77,8 @@ internal sealed record AccessFile
                 : $"a member is missing or is not valid JSON, at line {wrong.LineNumber + 1}";
         }
 
-        throw new CommandException(ExitCode.BadImage, $"{source} is not a usable access file: {problem}; " +
+        throw new CommandException(ExitCode.BadImage,
+            $"{source} is not a usable access file: {problem}",
             "use what this command prints on a node: qublk access create NAME --role read");
     }
 

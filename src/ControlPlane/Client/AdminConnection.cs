@@ -236,12 +236,18 @@ internal sealed class AdminConnection : IDisposable
     private CommandException Refusal(Problem problem)
     {
         var code = (ExitCode)problem.ExitCode;
-        return new CommandException(
+        var refusal = CommandException.FromMessage(
             Enum.IsDefined(code) && code != ExitCode.Success ? code : ExitCode.Failure,
-            !IsUnknownThere(problem) ? problem.Detail
-                : $"the daemon at {_link.Place} runs an older program, which cannot do this " +
-                $"({problem.Detail.Split(';')[0]}); nothing was changed; update it first, see " +
-                "'qublk upgrade plan'")
+            problem.Detail, problem.Advice, problem.Reason);
+        if (!IsUnknownThere(problem))
+        {
+            return refusal;
+        }
+
+        return new CommandException(refusal.Code,
+            $"the daemon at {_link.Place} runs an older program, which cannot do this ({refusal.Problem}); " +
+            "nothing was changed",
+            "update it first, see 'qublk upgrade plan'")
         {
             Reason = problem.Reason,
         };
@@ -254,11 +260,11 @@ internal sealed class AdminConnection : IDisposable
         problem.Detail.EndsWith(" takes no body; send none", StringComparison.Ordinal));
 
     private CommandException Broken(string why) =>
-        new(ExitCode.Failure, $"the daemon at {_link.Place} disconnected ({why}); see 'qublk status'");
+        new(ExitCode.Failure, $"the daemon at {_link.Place} disconnected ({why})", "see 'qublk status'");
 
     private CommandException Lost(string why) => new(ExitCode.Failure,
-        $"the daemon at {_link.Place} disconnected without a reply ({why}); the request may have been " +
-        "carried out, see 'qublk status'");
+        $"the daemon at {_link.Place} disconnected without a reply ({why})",
+        "the request may have been carried out, see 'qublk status'");
 
     private CommandException Stranger(string why) => new(ExitCode.Failure,
         $"the process at {_link.Place} is not a qublk daemon, or is a different version ({why})");

@@ -63,8 +63,8 @@ internal sealed class ClusterLink(AccessFile file, TimeProvider time) : IAdminLi
         IEnumerable<string> problems =
             failed.OrderBy(one => one.Index).Select(one => $"{file.Addresses[one.Index]}: {one.Problem}");
         throw new CommandException(ExitCode.Failure,
-            $"no node of the cluster can be reached: {string.Join("; ", problems)}; check that the daemons " +
-            "run with the setting 'remote', and that no firewall blocks the port");
+            $"no node of the cluster can be reached: {string.Join("; ", problems)}",
+            "check that the daemons run with the setting 'remote', and that no firewall blocks the port");
     }
 
     public bool TryAnother(int tried)

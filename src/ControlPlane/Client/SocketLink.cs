@@ -28,9 +28,10 @@ internal sealed class SocketLink(string path) : IAdminLink
 
             throw refused.SocketErrorCode == SocketError.AccessDenied
                 ? new CommandException(
-                    ExitCode.NoPermission, $"this user has no permission to use {path}; run as root")
-                : new CommandException(ExitCode.Failure, $"no daemon answers at {path}; start it: " +
-                    "systemctl start qublk, or qublk serve --data DIR");
+                    ExitCode.NoPermission, $"this user has no permission to use {path}", "run as root")
+                : new CommandException(ExitCode.Failure,
+                    $"no daemon answers at {path}",
+                    "start it: systemctl start qublk, or qublk serve --data DIR");
         }
     }
 

@@ -324,4 +324,10 @@ internal sealed record Problem
     /// conflict, bad-data, unsupported, unavailable, timed-out or failed. Older daemons omit it.
     /// </summary>
     public string? Reason { get; init; }
+
+    /// <summary>
+    /// The end of the detail that says how to fix the problem, if the daemon knows it separately. Older
+    /// daemons omit it.
+    /// </summary>
+    public string? Advice { get; init; }
 }

@@ -63,7 +63,7 @@ internal sealed record RenameRequest(string Name)
 {
     public static RenameRequest Checked(RenameRequest request) =>
         RequestRules.Volume(request.Name) != DrillVolume.Name ? request
-            : throw RequestRules.Wrong($"drills use the name {DrillVolume.Name}; choose another");
+            : throw RequestRules.Wrong($"drills use the name {DrillVolume.Name}", "choose another");
 }
 
 /// <summary>A request to change some labels of a volume; the others stay.</summary>

@@ -22,6 +22,8 @@ internal static class Problems
         // Nothing was done; the same request may be made again.
         MetadataException unavailable => Of(
             StatusCodes.Status503ServiceUnavailable, unavailable.Message, ExitCodes.Of(unavailable)!.Value),
+        CommandException command =>
+            Of(command.Code, command.Reason, command.Message) with { Advice = command.Advice },
         _ when ExitCodes.Of(exception) is { } code => Of(code, Reasons.Of(exception), exception.Message),
         _ => null,
     };
@@ -38,6 +40,10 @@ internal static class Problems
         ExitCode = (int)code,
         Reason = ReasonOf(status),
     };
+
+    /// <summary>The reply for an error whose HTTP status does not follow from its exit code.</summary>
+    public static Problem Of(int status, CommandException error) =>
+        Of(status, error.Message, error.Code) with { Advice = error.Advice };
 
     private static Problem Of(ExitCode code, string? reason, string detail)
     {

@@ -29,16 +29,16 @@ internal static class RequestRules
     /// <summary>The name of a token.</summary>
     public static string Token(string? id) =>
         id is { Length: TokenIdLength } && id.All(char.IsAsciiHexDigitLower) ? id
-            : throw Wrong($"a token's name has {TokenIdLength} hexadecimal digits; see 'qublk token list'");
+            : throw Wrong($"a token's name has {TokenIdLength} hexadecimal digits", "see 'qublk token list'");
 
     /// <summary>The number of a replica.</summary>
     public static uint Replica(string? text) =>
         Number(text) is > 0 and <= uint.MaxValue and { } number ? (uint)number
-            : throw Wrong($"'{text}' is not a replica number; see 'qublk volume show NAME'");
+            : throw Wrong($"'{text}' is not a replica number", "see 'qublk volume show NAME'");
 
     /// <summary>The number of a job.</summary>
     public static ulong Job(string? text) =>
-        Number(text) ?? throw Wrong($"'{text}' is not a job number; see 'qublk status'");
+        Number(text) ?? throw Wrong($"'{text}' is not a job number", "see 'qublk status'");
 
     /// <summary>The job version or event number to continue after.</summary>
     public static ulong After(string? text) =>
@@ -59,9 +59,10 @@ internal static class RequestRules
 
         if (request is { IsWitness: true } and ({ Token: null } or { DataAddress.Length: > 0 }))
         {
-            throw Wrong(request.Token is null
-                ? "witness: a witness joins an existing cluster with a token; create that on a data node"
-                : "witness: a witness replicates nothing, so it has no data address; leave that out");
+            throw request.Token is null
+                ? Wrong("witness: a witness joins an existing cluster with a token",
+                    "create that on a data node")
+                : Wrong("witness: a witness replicates nothing, so it has no data address", "leave that out");
         }
 
         string address = request is { Replaces: not null, Address: "" } ? "" : Address(request.Address);
@@ -101,7 +102,7 @@ internal static class RequestRules
 
         if (nodes.Distinct(StringComparer.Ordinal).Count() != nodes.Length)
         {
-            throw Wrong("a node is either kept or off; name each once");
+            throw Wrong("a node is either kept or off", "name each once");
         }
 
         return request;
@@ -150,7 +151,10 @@ internal static class RequestRules
         if (request.From is { } from)
         {
             _ = SnapshotRules.Snapshot(from);
-            Refuse("from", request.Filling is null ? null : "a clone is filled by the cluster; omit filling");
+            if (request.Filling is not null)
+            {
+                throw Wrong("from: a clone is filled by the cluster", "omit filling");
+            }
         }
 
         foreach (string node in request.PreferredNode is { } one ? [.. request.Nodes, one] : request.Nodes)
@@ -160,20 +164,20 @@ internal static class RequestRules
 
         if (request.Nodes.Distinct(StringComparer.Ordinal).Count() != request.Nodes.Count)
         {
-            throw Wrong("nodes: a node has one replica of a volume at most; name each once");
+            throw Wrong("nodes: a node has one replica of a volume at most", "name each once");
         }
 
         int replicas = request.Replicas == 0 ? request.Nodes.Count : request.Replicas;
         InRange("replicas", replicas, 0, QuorumRule.MaxReplicas);
         if (request.Nodes.Count > 0 && request.Nodes.Count != replicas)
         {
-            throw Wrong($"nodes: {request.Nodes.Count} are named for {replicas} replicas; name as many, " +
-                "or none");
+            throw Wrong(
+                $"nodes: {request.Nodes.Count} are named for {replicas} replicas", "name as many, or none");
         }
 
         if (request is { AllowsDegraded: true, Nodes.Count: > 0 })
         {
-            throw Wrong("the cluster chooses the nodes of a volume that may begin degraded; name no nodes");
+            throw Wrong("the cluster chooses the nodes of a volume that may begin degraded", "name no nodes");
         }
 
         Quorum(request.WriteQuorum, replicas);
@@ -190,7 +194,7 @@ internal static class RequestRules
 
         if (request.Holder is not null && !request.TakesOver)
         {
-            throw Wrong("holder: it is a condition of a takeover; ask for that too, or leave it out");
+            throw Wrong("holder: it is a condition of a takeover", "ask for that too, or leave it out");
         }
 
         _ = Checked(new DetachRequest { Holder = request.Holder });
@@ -208,7 +212,7 @@ internal static class RequestRules
         if (files.Any(file => file is not null) && (request.Nbd is null || !files.All(ClusterRules.IsPath)))
         {
             throw Wrong(
-                "tlsCert, tlsKey and tlsCa go together and require nbd; each must be an absolute path");
+                "tlsCert, tlsKey and tlsCa go together and require nbd", "each must be an absolute path");
         }
 
         if (request.Nbd is not { Length: > 0 } nbd)
@@ -273,14 +277,14 @@ internal static class RequestRules
     /// <summary>Checks a request to remove a replica, which must not name a node.</summary>
     public static ReplicaRequest CheckedRemoval(ReplicaRequest request) =>
         request.Node is null ? Checked(request)
-            : throw Wrong("node: not allowed when removing a replica; to move it, replace it instead");
+            : throw Wrong("node: not allowed when removing a replica", "to move it, replace it instead");
 
     public static VolumeSettings Checked(VolumeSettings settings)
     {
         if (settings == new VolumeSettings())
         {
             string[] names = [.. AdminJson.Default.VolumeSettings.Properties.Select(member => member.Name)];
-            throw Wrong($"no setting given; specify {string.Join(", ", names[..^1])} or {names[^1]}");
+            throw Wrong("no setting given", $"specify {string.Join(", ", names[..^1])} or {names[^1]}");
         }
 
         if (settings.WriteQuorum is < 1 or > QuorumRule.MaxReplicas)
@@ -355,5 +359,6 @@ internal static class RequestRules
     }
 
     /// <summary>A usage error.</summary>
-    public static CommandException Wrong(string message) => new(ExitCode.Usage, message);
+    public static CommandException Wrong(string problem, string? advice = null) =>
+        new(ExitCode.Usage, problem, advice);
 }

@@ -6,24 +6,24 @@ using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Contracts;
 
-/// <summary>A kind of request to another node or process, with the types of its order and answer.</summary>
-/// <param name="Path">Names the kind.</param>
-/// <param name="Order">Type of the order.</param>
-/// <param name="Answer">Type of the answer.</param>
-internal sealed record Rpc<TOrder, TAnswer>(
-    string Path, JsonTypeInfo<TOrder> Order, JsonTypeInfo<TAnswer> Answer)
+/// <summary>A call to another node or process, with the types of its request and response.</summary>
+/// <param name="Path">Names the call.</param>
+/// <param name="Request">Type of the request.</param>
+/// <param name="Response">Type of the response.</param>
+internal sealed record Rpc<TRequest, TResponse>(
+    string Path, JsonTypeInfo<TRequest> Request, JsonTypeInfo<TResponse> Response)
 {
     /// <summary>How long the asker waits.</summary>
     public TimeSpan Limit { get; init; } = TimeSpan.FromSeconds(5);
 }
 
-/// <summary>An order or an answer without content.</summary>
+/// <summary>A request or a response without content.</summary>
 internal sealed record Nothing
 {
     public static Nothing Value { get; } = new();
 }
 
-/// <summary>A request whose answer is raw bytes.</summary>
+/// <summary>A request whose response is raw bytes.</summary>
 /// <param name="Source">Names what is read.</param>
 internal sealed record PeerBytesRequest(string Source, long OffsetBytes, int LengthBytes)
 {
@@ -42,8 +42,8 @@ internal interface IRpcClient
     /// The node refused; with <see cref="ExitCode.TimedOut"/> if it did not answer, and with
     /// <see cref="ExitCode.NotFound"/> if its release does not know the question.
     /// </exception>
-    Task<TAnswer> AskAsync<TOrder, TAnswer>(
-        NodeRecord node, Rpc<TOrder, TAnswer> rpc, TOrder order,
+    Task<TResponse> AskAsync<TRequest, TResponse>(
+        NodeRecord node, Rpc<TRequest, TResponse> rpc, TRequest request,
         CancellationToken cancellationToken);
 }
 
@@ -62,28 +62,28 @@ internal sealed class RpcRoutes
     public BytesReader? ReaderOf(string path) => _readers.GetValueOrDefault(path);
 
     /// <summary>Sets the handler of a question.</summary>
-    public void Map<TOrder, TAnswer>(
-        Rpc<TOrder, TAnswer> rpc, Func<TOrder, CancellationToken, Task<TAnswer>> handle) =>
+    public void Map<TRequest, TResponse>(
+        Rpc<TRequest, TResponse> rpc, Func<TRequest, CancellationToken, Task<TResponse>> handle) =>
         _routes[rpc.Path] = async (body, cancellationToken) => JsonSerializer.SerializeToUtf8Bytes(
-            await handle(Read(body, rpc.Order), cancellationToken),
-            rpc.Answer);
+            await handle(Read(body, rpc.Request), cancellationToken),
+            rpc.Response);
 
-    /// <summary>Sets the handler of a question without an answer, which runs to its end once begun.</summary>
-    public void MapOrder<TOrder>(Rpc<TOrder, Nothing> rpc, Func<TOrder, Task> handle) =>
-        Map(rpc, async (order, _) =>
+    /// <summary>Sets the handler of a call without a response, which runs to its end once begun.</summary>
+    public void MapOrder<TRequest>(Rpc<TRequest, Nothing> rpc, Func<TRequest, Task> handle) =>
+        Map(rpc, async (request, _) =>
         {
-            await handle(order);
+            await handle(request);
             return Nothing.Value;
         });
 
-    /// <summary>Answers an order in JSON.</summary>
-    /// <exception cref="CommandException">The path is unknown, or the order is refused.</exception>
-    public Task<byte[]> AnswerAsync(string path, byte[] order, CancellationToken cancellationToken) =>
-        _routes.TryGetValue(path, out var handle) ? handle(order, cancellationToken)
+    /// <summary>Answers a request in JSON.</summary>
+    /// <exception cref="CommandException">The path is unknown, or the request is refused.</exception>
+    public Task<byte[]> AnswerAsync(string path, byte[] request, CancellationToken cancellationToken) =>
+        _routes.TryGetValue(path, out var handle) ? handle(request, cancellationToken)
             : throw new CommandException(ExitCode.NotFound,
                 $"this node does not know {path}; it runs version {ProgramVersion.Text}");
 
-    /// <summary>Reads an order or an answer.</summary>
+    /// <summary>Reads a request or a response.</summary>
     /// <exception cref="CommandException">It is not valid.</exception>
     public static T Read<T>(ReadOnlySpan<byte> json, JsonTypeInfo<T> type)
     {

@@ -20,7 +20,7 @@ internal static class SnapshotRules
     /// <summary>Reads VOLUME@NAME.</summary>
     public static (string Volume, string Name) Snapshot(string text) =>
         text.Split('@') is [var volume, var name] ? (Volume(volume), SnapshotName(name))
-            : throw Wrong($"'{text}' is not a snapshot: use VOLUME@NAME; see 'qublk snapshot list'");
+            : throw Wrong($"'{text}' is not a snapshot: use VOLUME@NAME", "see 'qublk snapshot list'");
 
     /// <summary>Reads VOLUME@NAME for a kept snapshot, or VOLUME for a temporary cut.</summary>
     public static ReadingRequest Source(string text) =>
@@ -31,13 +31,13 @@ internal static class SnapshotRules
     /// <summary>Reads a mark.</summary>
     public static ChangeMark Mark(string? text) => ChangeMark.TryParse(text, out ChangeMark mark) ? mark
         : throw Wrong(
-            $"'{text}' is not a mark: it has 80 hexadecimal digits; see 'qublk snapshot show VOLUME@NAME'");
+            $"'{text}' is not a mark: it has 80 hexadecimal digits", "see 'qublk snapshot show VOLUME@NAME'");
 
     /// <summary>The name of a reading.</summary>
     public static string Reading(string? id) =>
         id is { Length: >= 1 and <= MaxIdLength } && char.IsAsciiLetterOrDigit(id[0]) &&
         id.All(letter => char.IsAsciiLetterLower(letter) || letter is (>= '0' and <= '9') or '-' or '.')
-            ? id : throw Wrong($"'{id}' is not a reading; use the id that opening it has returned");
+            ? id : throw Wrong($"'{id}' is not a reading", "use the id that opening it has returned");
 
     /// <summary>The name of a filling, which is its volume's ID.</summary>
     public static string Fill(string? id) =>
@@ -87,8 +87,9 @@ internal static class SnapshotRules
         Optional(request.Snapshot, SnapshotName);
         Optional(request.Node, RequestRules.Node);
         return request.Snapshot is null || request is { Freeze: false, Local: false, Node: null } ? request
-            : throw Wrong($"{request.Volume}@{request.Snapshot} is already taken; freeze, local and node " +
-                "are for reading a volume as it is now");
+            : throw Wrong(
+                $"{request.Volume}@{request.Snapshot} is already taken",
+                "freeze, local and node are for reading a volume as it is now");
     }
 
     public static RangeRequest Checked(RangeRequest request)
@@ -135,7 +136,8 @@ internal static class SnapshotRules
         Refuse("schedule", ScheduleRules.ProblemOf(RecordOf(schedule, node: 0, sinceMs: 0)));
         return schedule is { TrialRestore: true } or { KeyFile: null, CheckProgram: null, Scratch: null }
             ? schedule
-            : throw Wrong("a key file, a check program and a scratch directory are for the trial restore; " +
+            : throw Wrong(
+                "a key file, a check program and a scratch directory are for the trial restore",
                 "ask for one, or leave them out");
     }
 

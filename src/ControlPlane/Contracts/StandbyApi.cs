@@ -36,7 +36,7 @@ internal static class StandbyApi
         new($"DELETE /v1/standbys/{VolumeName}");
 
     public static CommandException NotFound(string volume) =>
-        new(ExitCode.NotFound, $"there is no standby {volume}; see 'qublk standby list'");
+        new(ExitCode.NotFound, $"there is no standby {volume}", "see 'qublk standby list'");
 }
 
 /// <summary>What a standby in another cluster asks of the cluster that it follows.</summary>

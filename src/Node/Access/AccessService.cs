@@ -91,7 +91,7 @@ internal sealed class AccessService
             if (state.Access(access) is null)
             {
                 throw new CommandException(
-                    ExitCode.NotFound, $"there is no access {access}; see 'qublk access list'");
+                    ExitCode.NotFound, $"there is no access {access}", "see 'qublk access list'");
             }
 
             // If the access exists, all voters know the command.

@@ -39,7 +39,7 @@ internal sealed class LoginService(ClusterAccess cluster, TimeProvider time)
             if (state.Login(login) is null)
             {
                 throw new CommandException(
-                    ExitCode.NotFound, $"there is no login {login}; see 'qublk login list'");
+                    ExitCode.NotFound, $"there is no login {login}", "see 'qublk login list'");
             }
 
             // If the login exists, all voters know the command.

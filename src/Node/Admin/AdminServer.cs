@@ -115,8 +115,8 @@ internal sealed class AdminServer
             key => endpoint.After is null || key != "after");
         if (strange is not null)
         {
-            throw new CommandException(ExitCode.Usage, $"there is no parameter '{strange}'" +
-                (endpoint.After is null ? "" : "; use 'after'"));
+            throw new CommandException(ExitCode.Usage, $"there is no parameter '{strange}'",
+                endpoint.After is null ? null : "use 'after'");
         }
 
         RequestAudit? audit = endpoint.IsAudited ? new RequestAudit(_services.Audit, context, _time) : null;
@@ -212,10 +212,11 @@ internal sealed class AdminServer
         return context.Response.StatusCode switch
         {
             StatusCodes.Status404NotFound => Problems.Of(StatusCodes.Status404NotFound,
-                $"there is no {asked}; GET /v1/openapi.json lists the routes", ExitCode.Usage),
+                new CommandException(
+                    ExitCode.Usage, $"there is no {asked}", "GET /v1/openapi.json lists the routes")),
             StatusCodes.Status405MethodNotAllowed => Problems.Of(StatusCodes.Status405MethodNotAllowed,
-                $"there is no {asked}; that path supports {context.Response.Headers.Allow}",
-                ExitCode.Usage),
+                new CommandException(ExitCode.Usage,
+                    $"there is no {asked}", $"that path supports {context.Response.Headers.Allow}")),
             _ => null,
         };
     }
@@ -231,11 +232,13 @@ internal sealed class AdminServer
         if (failure is OperationCanceledException && isStopping)
         {
             return Problems.Of(StatusCodes.Status503ServiceUnavailable,
-                "the daemon is being stopped; try again when it is back", ExitCode.Failure);
+                new CommandException(
+                    ExitCode.Failure, "the daemon is being stopped", "try again when it is back"));
         }
 
         AdminLog.Failed(_logger, volume, failure);
         return Problems.Of(StatusCodes.Status500InternalServerError,
-            $"a defect of this program ({failure.GetType().Name}); see the daemon's log", ExitCode.Failure);
+            new CommandException(ExitCode.Failure,
+                $"a defect of this program ({failure.GetType().Name})", "see the daemon's log"));
     }
 }

@@ -36,7 +36,7 @@ internal static class AdminSocket
         if (!PathStatus.IsSocket(path))
         {
             throw new CommandException(ExitCode.Busy,
-                $"{path} is not a socket; remove it, or choose another QUBLK_RUN_DIR");
+                $"{path} is not a socket", "remove it, or choose another QUBLK_RUN_DIR");
         }
 
         using var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
@@ -57,7 +57,7 @@ internal static class AdminSocket
         }
 
         throw new CommandException(ExitCode.Busy,
-            $"{path} is in use by process {PeerCredentials.Of(socket).Process}; stop that daemon first");
+            $"{path} is in use by process {PeerCredentials.Of(socket).Process}", "stop that daemon first");
     }
 
     /// <summary>

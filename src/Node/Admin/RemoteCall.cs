@@ -39,8 +39,7 @@ internal sealed class RemoteCall : IAsyncDisposable
 
     /// <summary>The error for a client whose access has ended; null while it lasts.</summary>
     public CommandException? Ended =>
-        RemoteRules.ProblemOf(RemoteRules.AccessOf(_access.KeyHash, _node.State), _time.GetUtcNow())
-            is { } problem ? new CommandException(ExitCode.NoPermission, problem) : null;
+        RemoteRules.ProblemOf(RemoteRules.AccessOf(_access.KeyHash, _node.State), _time.GetUtcNow());
 
     /// <summary>The call of a request; null for one from the daemon's socket.</summary>
     public static RemoteCall? Of(HttpContext context) => context.Features.Get<RemoteCall>();

@@ -93,16 +93,17 @@ internal sealed class RemoteGate : IAsyncDisposable
         };
     }
 
-    private static Problem Unauthorized(string detail) =>
-        Problems.Of(StatusCodes.Status401Unauthorized, detail, ExitCode.NoPermission);
+    private static Problem Unauthorized(CommandException refusal) =>
+        Problems.Of(StatusCodes.Status401Unauthorized, refusal);
 
     private async Task<(AccessRecord? Access, Problem? Refusal)> AdmitAsync(
         HttpContext context, Endpoint? route)
     {
         if (context.Connection.ClientCertificate is not { } certificate)
         {
-            return (null, Unauthorized("a client certificate is required; an administrator makes one on " +
-                "any node: qublk access create NAME --role read"));
+            return (null, Unauthorized(new CommandException(ExitCode.NoPermission,
+                "a client certificate is required",
+                "an administrator makes one on any node: qublk access create NAME --role read")));
         }
 
         // So an access holds from the moment that it is created, and no longer than until it is revoked.
@@ -119,8 +120,10 @@ internal sealed class RemoteGate : IAsyncDisposable
             // Tells the client that the request was not begun, so it may ask another node.
             context.Response.Headers.RetryAfter = "1";
             return (access, Problems.Of(StatusCodes.Status503ServiceUnavailable,
-                $"node {_node.Name} reaches no leader of the metadata, so it cannot confirm the access; " +
-                "nothing was done; use another node, or run the command on a node itself", ExitCode.Failure));
+                new CommandException(ExitCode.Failure,
+                    $"node {_node.Name} reaches no leader of the metadata, so it cannot confirm the " +
+                    "access; nothing was done",
+                    "use another node, or run the command on a node itself")));
         }
 
         if (!isCurrent)

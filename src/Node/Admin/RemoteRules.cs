@@ -14,13 +14,14 @@ internal static class RemoteRules
 
     /// <summary>Why a client is not let in; null if it is.</summary>
     /// <param name="access">The access with its key; null for none.</param>
-    public static string? ProblemOf(AccessRecord? access, DateTimeOffset now) => access switch
+    public static CommandException? ProblemOf(AccessRecord? access, DateTimeOffset now) => access switch
     {
-        null => "this cluster has no access with that key: it was revoked, or is for another cluster; an " +
-            "administrator makes a new one: qublk access create NAME --role read",
-        { ExpiresAtMs: { } end } when end <= now.ToUnixTimeMilliseconds() =>
-            $"access {access.Name} expired at {DateTimeOffset.FromUnixTimeMilliseconds(end):u}; an " +
-            $"administrator revokes it, and makes a new one: qublk access revoke {access.Name}",
+        null => new(ExitCode.NoPermission,
+            "this cluster has no access with that key: it was revoked, or is for another cluster",
+            "an administrator makes a new one: qublk access create NAME --role read"),
+        { ExpiresAtMs: { } end } when end <= now.ToUnixTimeMilliseconds() => new(ExitCode.NoPermission,
+            $"access {access.Name} expired at {DateTimeOffset.FromUnixTimeMilliseconds(end):u}",
+            $"an administrator revokes it, and makes a new one: qublk access revoke {access.Name}"),
         _ => null,
     };
 
@@ -30,7 +31,7 @@ internal static class RemoteRules
         if (route.RemoteRefusal is { } instead)
         {
             return new CommandException(
-                ExitCode.Usage, $"{route.Name} is for the daemon's own host; {instead}");
+                ExitCode.Usage, $"{route.Name} is for the daemon's own host", instead);
         }
 
         if (access.Role == AccessRole.Standby && route.IsForStandby)
@@ -60,5 +61,6 @@ internal static class RemoteRules
         AccessRecord access, AccessRole needed, string what, string otherRole = "") =>
         access.Role >= needed ? null : new CommandException(ExitCode.NoPermission,
             $"access {access.Name} has the role {ValueWords.Of(access.Role)}, but {what} needs " +
-            $"{ValueWords.Of(needed)}{otherRole}; ask an administrator for an access with that role");
+            $"{ValueWords.Of(needed)}{otherRole}",
+            "ask an administrator for an access with that role");
 }

@@ -28,7 +28,7 @@ internal static class RequestReader
     {
         if (!HasBody(request))
         {
-            throw Wrong($"the body is empty; send a JSON object with {Members(type)}");
+            throw Wrong("the body is empty", $"send a JSON object with {Members(type)}");
         }
 
         if (!request.HasJsonContentType())
@@ -54,7 +54,7 @@ internal static class RequestReader
     {
         if (HasBody(request))
         {
-            throw Wrong($"{request.Method} {request.Path} takes no body; send none");
+            throw Wrong($"{request.Method} {request.Path} takes no body", "send none");
         }
     }
 
@@ -114,13 +114,13 @@ internal static class RequestReader
     {
         if (body.ValueKind != JsonValueKind.Object)
         {
-            throw Wrong($"the body is {Kind(body)}; send a JSON object with {Members(type)}");
+            throw Wrong($"the body is {Kind(body)}", $"send a JSON object with {Members(type)}");
         }
 
         foreach (JsonProperty member in body.EnumerateObject())
         {
             JsonPropertyInfo known = type.Properties.FirstOrDefault(property => property.Name == member.Name)
-                ?? throw Wrong($"there is no member '{member.Name}'; expected {Members(type)}");
+                ?? throw Wrong($"there is no member '{member.Name}'", $"expected {Members(type)}");
             if (member.Value.ValueKind == JsonValueKind.Null && !known.IsSetNullable)
             {
                 throw Wrong($"the member '{member.Name}' may not be null");
@@ -161,5 +161,6 @@ internal static class RequestReader
         _ => "true or false",
     };
 
-    private static CommandException Wrong(string message) => new(ExitCode.Usage, message);
+    private static CommandException Wrong(string problem, string? advice = null) =>
+        new(ExitCode.Usage, problem, advice);
 }

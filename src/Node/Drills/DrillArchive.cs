@@ -67,7 +67,7 @@ internal sealed class DrillArchive
         }
 
         throw new CommandException(ExitCode.NotFound,
-            $"no node that answers has a report of drill {request.Drill}; see 'qublk drill status'");
+            $"no node that answers has a report of drill {request.Drill}", "see 'qublk drill status'");
     }
 
     private DrillsView ListHere(DrillView? running)
@@ -109,6 +109,6 @@ internal sealed class DrillArchive
         string path =
             Path.Combine(_services.Files.Reports.PathOf(DrillRules.Id(drill)), DrillRules.FileName(name));
         return File.Exists(path) ? path : throw new CommandException(
-            ExitCode.NotFound, $"this node has no {name} of drill {drill}; see 'qublk drill status'");
+            ExitCode.NotFound, $"this node has no {name} of drill {drill}", "see 'qublk drill status'");
     }
 }

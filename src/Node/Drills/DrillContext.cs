@@ -47,22 +47,22 @@ internal sealed record DrillContext(
         }
     }
 
-    public async Task<TAnswer> AskAsync<TOrder, TAnswer>(
-        uint node, Rpc<TOrder, TAnswer> rpc, TOrder request) => await Cluster.Node.Rpcs.AskAsync(
+    public async Task<TResponse> AskAsync<TRequest, TResponse>(
+        uint node, Rpc<TRequest, TResponse> rpc, TRequest request) => await Cluster.Node.Rpcs.AskAsync(
             Cluster.Metadata.State.Node(node) ??
             throw new CommandException(ExitCode.NotFound, $"there is no node {node} any more"),
             rpc, request, CancellationToken.None);
 
     /// <summary>A node's answer; null if it gives none.</summary>
-    public async Task<TAnswer?> TryAsync<TOrder, TAnswer>(
-        uint node, Rpc<TOrder, TAnswer> rpc, TOrder request) where TAnswer : class
+    public async Task<TResponse?> TryAsync<TRequest, TResponse>(
+        uint node, Rpc<TRequest, TResponse> rpc, TRequest request) where TResponse : class
     {
-        Task<TAnswer> answer = AskAsync(node, rpc, request);
+        Task<TResponse> answer = AskAsync(node, rpc, request);
         return await ProblemOfAsync(answer) is null ? await answer : null;
     }
 
     /// <summary>Tells all nodes at once, and returns the names of those that did not confirm.</summary>
-    public async Task<string[]> TellAllAsync<TOrder>(Rpc<TOrder, Nothing> rpc, TOrder request)
+    public async Task<string[]> TellAllAsync<TRequest>(Rpc<TRequest, Nothing> rpc, TRequest request)
     {
         string?[] silent = await Task.WhenAll(Nodes.Select(async node =>
             await TryAsync(node.Id, rpc, request) is null ? node.Name : null));

@@ -53,7 +53,7 @@ internal sealed record DrillRoles
         if (hitsWitness && !scenario.HitsNode)
         {
             throw new CommandException(ExitCode.Usage,
-                $"{scenario.Name} cannot hit node {request.Node}: a witness stores and serves no volume; " +
+                $"{scenario.Name} cannot hit node {request.Node}: a witness stores and serves no volume",
                 "name a data node, or run a drill of level 3, see 'qublk drill list'");
         }
 

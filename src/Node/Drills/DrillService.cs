@@ -99,7 +99,7 @@ internal sealed class DrillService
             if (Running is { } other)
             {
                 throw new CommandException(ExitCode.Busy,
-                    $"drill {other.View.Id} is running; wait for it, or end it: qublk drill stop");
+                    $"drill {other.View.Id} is running", "wait for it, or end it: qublk drill stop");
             }
 
             PeerDrillRequest asked = await PeerRequestOfAsync(request, cancellationToken);
@@ -154,7 +154,7 @@ internal sealed class DrillService
         if (all.Drills.FirstOrDefault(drill => drill.Stage != DrillStage.Done) is { } running)
         {
             throw new CommandException(ExitCode.Busy,
-                $"drill {running.Id} is running; wait for it, or end it: qublk drill stop");
+                $"drill {running.Id} is running", "wait for it, or end it: qublk drill stop");
         }
 
         if (DrillVolume.Is(volume))
@@ -166,7 +166,7 @@ internal sealed class DrillService
         return all;
     }
 
-    private async Task<DrillsView> TellAsync<TOrder>(Rpc<TOrder, Nothing> rpc, TOrder asked)
+    private async Task<DrillsView> TellAsync<TRequest>(Rpc<TRequest, Nothing> rpc, TRequest asked)
     {
         string[] silent = await _services.TellAllAsync(rpc, asked);
         return await _archive.ListAsync() with { Unreached = silent };

@@ -75,5 +75,6 @@ internal static class Scenarios
     ];
 
     public static Scenario Named(string name) => All.FirstOrDefault(one => one.Name == name) ??
-        throw new CommandException(ExitCode.Usage, $"there is no scenario '{name}'; see 'qublk drill list'");
+        throw new CommandException(ExitCode.Usage,
+            $"there is no scenario '{name}'", "see 'qublk drill list'");
 }

@@ -21,7 +21,7 @@ internal sealed class WhatIfService
         (ClusterState state, string? leader) = await _cluster.NewestAsync(cancellationToken);
         NodeRecord node = state.Nodes.LastOrDefault(one => one.Address == leader) ??
             throw new CommandException(ExitCode.TimedOut,
-                "the metadata has no leader, so no volume could fail over now; see 'qublk node list'");
+                "the metadata has no leader, so no volume could fail over now", "see 'qublk node list'");
         var request = new PeerWhatIfRequest(without is null ? null : ClusterAccess.NodeIn(state, without).Id);
         return await _cluster.Node.Rpcs.AskAsync(node, DrillRpcs.WhatIf, request, cancellationToken);
     }

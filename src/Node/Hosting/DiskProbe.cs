@@ -57,8 +57,8 @@ internal static class DiskProbe
         catch (IOException full) when (full.HResult is Errno.ENOSPC or Errno.EDQUOT)
         {
             throw new CommandException(ExitCode.Failure,
-                $"the disk of {directory} is full: its check needs {Sizes.Format(FileBytes)}; free some " +
-                "space, or choose another directory");
+                $"the disk of {directory} is full: its check needs {Sizes.Format(FileBytes)}",
+                "free some space, or choose another directory");
         }
         catch (SystemCallException failure)
         {

@@ -25,7 +25,7 @@ internal static class ListenPorts
             !listen.Equals(IPAddress.IPv6Any))
         {
             throw new CommandException(ExitCode.Usage,
-                $"the daemon listens only at {listen}, so it cannot also use the data address {data}; " +
+                $"the daemon listens only at {listen}, so it cannot also use the data address {data}",
                 "start it without --listen, or with --data-address ''");
         }
 
@@ -41,9 +41,9 @@ internal static class ListenPorts
             catch (SocketException failure)
             {
                 throw new CommandException(PublicListener.CodeOf(failure),
-                    $"cannot listen at {place}: {failure.Message}; choose other ports with --address " +
-                    "HOST:PORT, another address with the daemon's --listen, or stop the process that uses " +
-                    "the port");
+                    $"cannot listen at {place}: {failure.Message}",
+                    "choose other ports with --address HOST:PORT, another address with the daemon's " +
+                    "--listen, or stop the process that uses the port");
             }
         }
     }

@@ -31,10 +31,10 @@ internal sealed class NodeLifecycle(
     /// <exception cref="CommandException">It belongs to no cluster, or is not running yet.</exception>
     public RunningNode Required => _runtime ?? throw (directory.Identity is { } known
         ? new CommandException(ExitCode.Busy,
-            $"node {known.Name} is starting or failed to start; try again, or see the daemon's log")
+            $"node {known.Name} is starting or failed to start", "try again, or see the daemon's log")
         : new CommandException(ExitCode.NotFound,
-            "this node belongs to no cluster yet; create one: qublk node init --address HOST, or join one: " +
-            "qublk node join TOKEN --address HOST"));
+            "this node belongs to no cluster yet",
+            "create one: qublk node init --address HOST, or join one: qublk node join TOKEN --address HOST"));
 
     /// <summary>Starts the node if the directory has a node identity.</summary>
     public async Task StartAsync()
@@ -97,7 +97,7 @@ internal sealed class NodeLifecycle(
     {
         string name = Environment.MachineName.ToLowerInvariant();
         return ClusterRules.ProblemOfName(name) is { } problem
-            ? throw new CommandException(ExitCode.Usage, $"the host name: {problem}; use --name") : name;
+            ? throw new CommandException(ExitCode.Usage, $"the host name: {problem}", "use --name") : name;
     }
 
     private void Found(NodeRequest request)

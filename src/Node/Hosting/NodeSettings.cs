@@ -255,7 +255,7 @@ internal sealed record NodeSettings
             if (!s_names.Contains(one.Key, StringComparer.OrdinalIgnoreCase))
             {
                 throw new CommandException(ExitCode.Usage,
-                    $"{path}: there is no setting '{one.Key}'; use one of {string.Join(", ", s_names)}");
+                    $"{path}: there is no setting '{one.Key}'", $"use one of {string.Join(", ", s_names)}");
             }
         }
     }
@@ -309,8 +309,9 @@ internal sealed record NodeSettings
             .. text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Select(
                 (part, index) => Uri.TryCreate(part, UriKind.Absolute, out Uri? uri) &&
                     uri.Scheme is "file" or "http" or "https" ? uri
-                    : throw new CommandException(ExitCode.Usage, $"notify: receiver {index + 1} is not an " +
-                        "HTTP URL or the absolute path of a program; write %2C for a comma")),
+                    : throw new CommandException(ExitCode.Usage,
+                        $"notify: receiver {index + 1} is not an HTTP URL or the absolute path of a program",
+                        "write %2C for a comma")),
         ];
         return true;
     }

@@ -63,8 +63,8 @@ internal sealed class MonitorService
         return LogAsync(null, cancellationToken);
     }
 
-    private Task<LogView> AskAsync<TOrder>(
-        string node, Rpc<TOrder, LogView> rpc, TOrder peerRequest, CancellationToken cancellationToken) =>
+    private Task<LogView> AskAsync<TRequest>(
+        string node, Rpc<TRequest, LogView> rpc, TRequest peerRequest, CancellationToken cancellationToken) =>
         _cluster.Node.Rpcs.AskAsync(
             ClusterAccess.NodeIn(_cluster.Metadata.State, node), rpc, peerRequest, cancellationToken);
 }

@@ -85,7 +85,7 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
         VolumeRecord record = VolumeIn(observed.State, volume).Filled();
         NodeRecord to = DataNodeIn(observed.State, request.Node);
         AttachmentRecord from = record.Attachment ?? throw new CommandException(ExitCode.Busy,
-            $"volume {volume} is not attached; use: qublk volume attach {volume} --node {to.Name}");
+            $"volume {volume} is not attached", $"use: qublk volume attach {volume} --node {to.Name}");
         if (from.Node == to.Id)
         {
             return observed.ViewOf(record);
@@ -124,8 +124,8 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
         if (record.IsStandbyNode(to.Id) && At(request.Nbd, peerRequest) != peerRequest)
         {
             throw new CommandException(ExitCode.Busy,
-                $"volume {volume} is shared with node {to.Name} at another NBD address; to change that, " +
-                $"first use: qublk volume unshare {volume} {to.Name}");
+                $"volume {volume} is shared with node {to.Name} at another NBD address",
+                $"to change that, first use: qublk volume unshare {volume} {to.Name}");
         }
 
         await cluster.NeedLevelAsync(state, ClusterRules.SteeringLevel, cancellationToken);
@@ -190,8 +190,9 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
             if (!isForced)
             {
                 throw new CommandException(ExitCode.TimedOut,
-                    $"{silent.Message}; if nothing there uses the volume any more: " +
-                    $"qublk volume unshare {volume} {node.Name} --force");
+                    silent.Message,
+                    $"if nothing there uses the volume any more: qublk volume unshare {volume} {node.Name} " +
+                    "--force");
             }
         }
     }
@@ -239,6 +240,7 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
         }
 
         throw new CommandException(ExitCode.Usage,
-            $"volume {peerRequest.Volume} has no NBD export, so it gets none on the second node; omit --nbd");
+            $"volume {peerRequest.Volume} has no NBD export, so it gets none on the second node",
+            "omit --nbd");
     }
 }

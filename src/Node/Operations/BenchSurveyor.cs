@@ -50,7 +50,7 @@ internal sealed class BenchSurveyor(ClusterAccess cluster, TimeProvider time)
         VolumeRecord volume = ClusterAccess.VolumeIn(observed.State, name);
         if (DrillVolume.Is(volume))
         {
-            throw new CommandException(ExitCode.Busy, $"volume {name} belongs to a drill; choose another");
+            throw new CommandException(ExitCode.Busy, $"volume {name} belongs to a drill", "choose another");
         }
 
         SurveyedReplica[] replicas = await Task.WhenAll(volume.Replicas.Select(

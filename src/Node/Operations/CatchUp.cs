@@ -72,8 +72,8 @@ internal sealed class CatchUp(ClusterAccess cluster, VolumeWork target, JobWork 
             if (time.GetElapsedTime(movedAt) > s_stallLimit)
             {
                 throw new CommandException(ExitCode.TimedOut,
-                    "its replicas do not get in sync, and the cluster will try again later; see " +
-                    $"'qublk volume explain {volume.Name}'");
+                    "its replicas do not get in sync, and the cluster will try again later",
+                    $"see 'qublk volume explain {volume.Name}'");
             }
 
             work.Say(left == 0 ? "waiting until its replicas are in sync"

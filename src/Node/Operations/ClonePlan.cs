@@ -34,7 +34,8 @@ internal sealed record ClonePlan(
         {
             throw new CommandException(ExitCode.Usage,
                 $"snapshot {found.Title} needs {ByteSize.Exact(found.Record.SizeBytes)}, but the volume " +
-                $"would have {ByteSize.Exact(request.SizeBytes)}; ask for more");
+                $"would have {ByteSize.Exact(request.SizeBytes)}",
+                "ask for more");
         }
 
         // Smaller blocks may need direct writes that a file with shared blocks refuses. Damage of the volume

@@ -29,9 +29,9 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
     /// Asks all nodes, for a display that is refreshed: it hardly waits for one that is known as silent.
     /// The answer is null if a node does not give it within the limit, or does not know the question.
     /// </summary>
-    public Task<(NodeRecord Node, TAnswer? Answer)[]> AskAllAsync<TOrder, TAnswer>(
-        Rpc<TOrder, TAnswer> rpc, TOrder request, TimeSpan limit, CancellationToken cancellationToken)
-        where TAnswer : class => Task.WhenAll(
+    public Task<(NodeRecord Node, TResponse? Answer)[]> AskAllAsync<TRequest, TResponse>(
+        Rpc<TRequest, TResponse> rpc, TRequest request, TimeSpan limit, CancellationToken cancellationToken)
+        where TResponse : class => Task.WhenAll(
         Metadata.State.Nodes.Where(node => node.Standing != NodeStanding.Removed).Select(async node =>
         {
             try
@@ -44,7 +44,7 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
             }
             catch (Exception silent) when (silent is TimeoutException or CommandException)
             {
-                return (node, (TAnswer?)null);
+                return (node, (TResponse?)null);
             }
         }));
 
@@ -183,11 +183,11 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
 
     public static VolumeRecord VolumeIn(ClusterState state, string volume) => state.Volume(volume) ??
         throw new CommandException(ExitCode.NotFound,
-            $"there is no volume {volume}; see 'qublk volume list'");
+            $"there is no volume {volume}", "see 'qublk volume list'");
 
     public static NodeRecord NodeIn(ClusterState state, string node) => state.Nodes.FirstOrDefault(
         one => one.Name == node && one.Standing != NodeStanding.Removed) ??
-        throw new CommandException(ExitCode.NotFound, $"there is no node {node}; see 'qublk node list'");
+        throw new CommandException(ExitCode.NotFound, $"there is no node {node}", "see 'qublk node list'");
 
     /// <summary>Refuses, on a witness, work that the asked node does itself.</summary>
     /// <param name="why">What a witness does not do.</param>
@@ -196,7 +196,7 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         if (Metadata.State.Node(Node.Identity.Node) is { IsWitness: true } own)
         {
             throw new CommandException(
-                ExitCode.Usage, $"node {own.Name} is a witness: {why}; run the command on a data node");
+                ExitCode.Usage, $"node {own.Name} is a witness: {why}", "run the command on a data node");
         }
     }
 
@@ -256,7 +256,7 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
     public static ReplicaRecord ReplicaIn(VolumeRecord volume, uint replica) =>
         volume.Replicas.FirstOrDefault(one => one.Id == replica) ?? throw new CommandException(
             ExitCode.NotFound,
-            $"volume {volume.Name} has no replica {replica}; see 'qublk volume show {volume.Name}'");
+            $"volume {volume.Name} has no replica {replica}", $"see 'qublk volume show {volume.Name}'");
 
     public async Task DetachAsync(
         string volume, AttachmentRecord attachment, bool isForced, CancellationToken cancellationToken)
@@ -282,7 +282,8 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
                     .FirstOrDefault(node => node.Id != attachment.Node &&
                         node is { IsWitness: false, Standing: NodeStanding.Active });
                 throw other is null ? silent : new CommandException(ExitCode.TimedOut,
-                    $"{silent.Message}; if that node is down, take the volume over: " +
+                    silent.Message,
+                    "if that node is down, take the volume over: " +
                     OperatorCommand.TakeOver(volume, other.Name, attachment).Line);
             }
         }
@@ -310,9 +311,10 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
             ExitCodes.Of(inUse) == ExitCode.Busy && Metadata.State.Volume(volume)?.Sharing is null)
         {
             // The node's own advice is for a detach, and names an option that a move does not have.
+            string problem = inUse is CommandException refusal ? refusal.Problem : inUse.Message;
             throw new CommandException(ExitCode.Busy,
-                $"volume {volume} stays on node {Metadata.State.Node(from.Node)?.Name}: " +
-                $"{inUse.Message.Split("; ")[0]}; unmount it or stop its users, then repeat the command");
+                $"volume {volume} stays on node {Metadata.State.Node(from.Node)?.Name}: {problem}",
+                "unmount it or stop its users, then repeat the command");
         }
 
         try

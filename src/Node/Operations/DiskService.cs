@@ -33,14 +33,15 @@ internal sealed class DiskService(
 
     private static DiskRecord DiskIn(NodeRecord node, string name) => node.Disk(name) ??
         throw new CommandException(
-            ExitCode.NotFound, $"node {node.Name} has no disk {name}; see 'qublk disk list'");
+            ExitCode.NotFound, $"node {node.Name} has no disk {name}", "see 'qublk disk list'");
 
     private static SetDisks? With(NodeRecord node, DiskRecord disk) => node.Disks.Contains(disk) ? null : new(
         node.Id, node.Version,
         [.. node.Disks.Where(other => other.Name != disk.Name).Append(disk)
             .OrderBy(one => one.Path is not null).ThenBy(one => one.Name, StringComparer.Ordinal)]);
 
-    private static CommandException Refusal(string why) => new(ExitCode.Busy, $"nothing was changed: {why}");
+    private static CommandException Refusal(string why, string? advice = null) =>
+        new(ExitCode.Busy, $"nothing was changed: {why}", advice);
 
     private async Task<DiskView> AddAsync(DiskRequest request, CancellationToken cancellationToken)
     {
@@ -92,12 +93,12 @@ internal sealed class DiskService(
                 Path.GetFileName(path).ToLowerInvariant());
         if (ClusterRules.ProblemOfName(name) is { } problem)
         {
-            throw new CommandException(ExitCode.Usage, $"the disk's name: {problem}; use --name");
+            throw new CommandException(ExitCode.Usage, $"the disk's name: {problem}", "use --name");
         }
 
         DiskRecord disk = node.Disk(name) ?? new DiskRecord(name, path);
         return disk.Path != path
-            ? throw Refusal($"node {node.Name} has a disk {name} already; choose another --name")
+            ? throw Refusal($"node {node.Name} has a disk {name} already", "choose another --name")
             : disk with
             {
                 Class = request.Class == "" ? null : request.Class ?? disk.Class, IsDraining = false,
@@ -126,20 +127,24 @@ internal sealed class DiskService(
         if (Array.Find(taken, other => PathStatus.DeviceOf(other) == device) is { } shared)
         {
             throw Refusal(
-                $"{path} is on the same filesystem as {shared}; mount a disk of its own there first");
+                $"{path} is on the same filesystem as {shared}", "mount a disk of its own there first");
         }
 
         if (Array.Find(
             Directory.GetDirectories(path, NodeDisks.FolderPrefix + "*"),
             other => other != folder && Directory.EnumerateFiles(other, "*.img").Any()) is { } foreign)
         {
+            if (Own.All.FirstOrDefault(one => Path.GetFileName(one.Folder) == Path.GetFileName(foreign))
+                is { } moved)
+            {
+                throw Refusal(
+                    $"{path} is disk {moved.Name} of this node",
+                    $"mount it at {Path.GetDirectoryName(moved.Folder)}");
+            }
+
             throw Refusal(
-                Own.All.FirstOrDefault(one => Path.GetFileName(one.Folder) == Path.GetFileName(foreign))
-                    is { } moved
-                    ? $"{path} is disk {moved.Name} of this node; mount it at " +
-                        Path.GetDirectoryName(moved.Folder)
-                    : $"{foreign} holds replicas of another node or disk, which may be the last copies; " +
-                        "add another disk, or move that folder away");
+                $"{foreign} holds replicas of another node or disk, which may be the last copies",
+                "add another disk, or move that folder away");
         }
 
         IReadOnlyList<CheckReport> checks = DiskProbe.Run(path, time);

@@ -59,8 +59,8 @@ internal sealed record FoundSnapshot(
         if (Record.Copies.Count > 0 && Record.Copies.All(IsDamagedAt))
         {
             throw new CommandException(ExitCode.BadImage,
-                $"nothing was changed: every copy of snapshot {Title} is damaged; use another snapshot, " +
-                $"or try to repair it: qublk volume scrub {Volume.Name}");
+                $"nothing was changed: every copy of snapshot {Title} is damaged",
+                $"use another snapshot, or try to repair it: qublk volume scrub {Volume.Name}");
         }
     }
 
@@ -78,7 +78,8 @@ internal sealed record FoundSnapshot(
     public RestoreRecord NewRestore() => IsRecorded ? new(HexIds.NextText(), Key, Title)
         : throw new CommandException(ExitCode.Busy,
             $"nothing was changed: snapshot {Title} is not recorded in the metadata yet. Its node records " +
-            "it when all nodes are upgraded; see 'qublk upgrade plan'")
+            "it when all nodes are upgraded",
+            "see 'qublk upgrade plan'")
         {
             Reason = Reasons.OldProgram,
         };

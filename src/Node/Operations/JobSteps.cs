@@ -122,7 +122,7 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
             if (time.GetElapsedTime(start) > s_asideLimit)
             {
                 throw new CommandException(ExitCode.TimedOut,
-                    $"replica {replica.Id} still votes; see 'qublk volume explain {name}'");
+                    $"replica {replica.Id} still votes", $"see 'qublk volume explain {name}'");
             }
 
             work.Say($"waiting until it goes on without replica {replica.Id}");
@@ -233,8 +233,9 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
         if ((await target.ReadAsync()).ImageDamage().Intersect(volume.ImageDamage()).Any())
         {
             throw new CommandException(ExitCode.BadImage,
-                $"{result}; the known damage is cleared only when all replicas are compared, see " +
-                $"'qublk volume explain {volume.Name}'");
+                result,
+                "the known damage is cleared only when all replicas are compared, see 'qublk volume " +
+                $"explain {volume.Name}'");
         }
 
         return result;
@@ -255,7 +256,7 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
                 if (!scrub.IsClean)
                 {
                     throw new CommandException(
-                        ExitCode.BadImage, $"{scrub.Result}; see 'qublk volume explain {name}'");
+                        ExitCode.BadImage, $"{scrub.Result}", $"see 'qublk volume explain {name}'");
                 }
 
                 return scrub.Result!;

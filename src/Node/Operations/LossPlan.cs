@@ -32,14 +32,14 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
             if (observed.StatusOf(volume, lost) is { IsOpen: true })
             {
                 throw new CommandException(ExitCode.Busy,
-                    $"node {node} answers, and its replica of volume {name} works; add --keep {node}");
+                    $"node {node} answers, and its replica of volume {name} works", $"add --keep {node}");
             }
 
             if (!off.Contains(lost.Node))
             {
                 throw new CommandException(ExitCode.Usage,
-                    $"node {node} has a replica of volume {name} too, and could still serve it; switch " +
-                    $"that host off, then add --is-off {node}");
+                    $"node {node} has a replica of volume {name} too, and could still serve it",
+                    $"switch that host off, then add --is-off {node}");
             }
         }
 
@@ -54,7 +54,7 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
         if (!plan.IsDone && !isAhead && ObjectionTo(observed, volume) is { } objection)
         {
             throw new CommandException(
-                ExitCode.Busy, $"volume {name} {objection}; see 'qublk volume explain {name}'");
+                ExitCode.Busy, $"volume {name} {objection}", $"see 'qublk volume explain {name}'");
         }
 
         return plan.WithUnfinished(observed);
@@ -105,8 +105,8 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
                 ? open.MissingRegions : long.MaxValue) ??
             throw new CommandException(
             ExitCode.NotFound,
-            $"node {node} has no voting replica of volume {volume.Name}; see " +
-            $"'qublk volume show {volume.Name}'");
+            $"node {node} has no voting replica of volume {volume.Name}",
+            $"see 'qublk volume show {volume.Name}'");
         ReplicaStatus? status = observed.StatusOf(volume, replica);
         return status is { IsOpen: true } ? replica : throw new CommandException(ExitCode.Busy,
             $"the replica on node {node} cannot be kept: {status?.Problem ?? "the node does not answer"}");

@@ -71,8 +71,9 @@ internal sealed class NodeService(
             catch (MetadataException failure)
             {
                 throw new CommandException(ExitCode.TimedOut,
-                    $"nothing was changed: {failure.Message}; give the host of node {node} that address " +
-                    "first. For another port or --listen, restart its daemon with the setting 'address'");
+                    $"nothing was changed: {failure.Message}",
+                    $"give the host of node {node} that address first. For another port or --listen, " +
+                    "restart its daemon with the setting 'address'");
             }
         }
 
@@ -97,7 +98,7 @@ internal sealed class NodeService(
         if (record.Id == cluster.Node.Identity.Node)
         {
             throw new CommandException(ExitCode.Busy,
-                $"node {node} cannot remove itself; run the command on another node");
+                $"node {node} cannot remove itself", "run the command on another node");
         }
 
         // A removed node still votes until the others have taken its vote over, and may be stopped at once.

@@ -39,8 +39,8 @@ internal sealed class OrphanCollector(ClusterAccess cluster, RecentEvents events
 
         if (kept.Count > 0)
         {
-            throw new CommandException(ExitCode.Busy, string.Join("; ", kept) +
-                (isForced ? "" : $"; if nobody needs that data: qublk node clean {node} --force"));
+            throw new CommandException(ExitCode.Busy, string.Join("; ", kept),
+                isForced ? null : $"if nobody needs that data: qublk node clean {node} --force");
         }
     }
 

@@ -37,7 +37,8 @@ internal sealed class ReplicaChange(
             {
                 throw new CommandException(ExitCode.Busy,
                     $"replica {leaving.Id} stays, because the replicas of volume {volume.Name} have " +
-                    $"changed meanwhile; see 'qublk volume show {volume.Name}'");
+                    "changed meanwhile",
+                    $"see 'qublk volume show {volume.Name}'");
             }
 
             return GroupOf(group.Replicas.Where(one => one != leaving.Id), step.WriteQuorum);

@@ -35,7 +35,8 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         else if (!record.ImageDamage().Any() && !record.Snapshots.Any(record.IsDamaged))
         {
             throw new CommandException(ExitCode.Busy,
-                $"volume {volume} is not attached; attach it before a scrub: qublk volume attach {volume}");
+                $"volume {volume} is not attached",
+                $"attach it before a scrub: qublk volume attach {volume}");
         }
 
         return await BeginAsync(
@@ -63,8 +64,8 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
             DropsSnapshots = request.DropSnapshots, Remaining = left,
         };
         RefuseQuorum(left > 0 ? left : throw new CommandException(ExitCode.Usage,
-            $"replica {replica} is the only replica of volume {volume}; to move it to another node: " +
-            $"qublk volume replace-replica {volume} {replica}"), request);
+            $"replica {replica} is the only replica of volume {volume}",
+            $"to move it to another node: qublk volume replace-replica {volume} {replica}"), request);
         await GuardSnapshotsAsync(record, replica, request, cancellationToken);
         JobView job = await BeginAsync(
             record, $"removal of replica {replica}", step, cancellationToken, request.AcceptDamage);

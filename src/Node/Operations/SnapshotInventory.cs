@@ -43,7 +43,7 @@ internal sealed record SnapshotInventory(
         All.LastOrDefault(one => one.Volume.Name == volume && one.Record.Name == name) ??
         throw (Unanswered is [] || Cluster.State.Level >= ClusterRules.SnapshotsLevel
             ? new CommandException(ExitCode.NotFound,
-                $"there is no snapshot {volume}@{name}; see 'qublk snapshot list {volume}'")
+                $"there is no snapshot {volume}@{name}", $"see 'qublk snapshot list {volume}'")
             : FoundSnapshot.Unanswered($"{volume}@{name}", Unanswered));
 
     /// <summary>
@@ -108,7 +108,8 @@ internal sealed record SnapshotInventory(
         {
             throw new CommandException(ExitCode.Busy,
                 $"node {observed.State.Node(node)?.Name} is still needed: it has the files of a former " +
-                $"replica of volume {name}, which lacks its quorum; see 'qublk volume explain {name}'");
+                $"replica of volume {name}, which lacks its quorum",
+                $"see 'qublk volume explain {name}'");
         }
 
         bool IsInNeed(VolumeRecord volume) => volume.Standing == VolumeStanding.Ready &&
@@ -145,9 +146,9 @@ internal sealed record SnapshotInventory(
             throw new CommandException(ExitCode.Busy,
                 $"nothing was changed: snapshots on node {lost[0].Copies[0].Node.Name} would be lost: " +
                 string.Join(", ", lost.Take(MostNamed).Select(one => one.Title)) +
-                (lost.Length > MostNamed ? $" and {lost.Length - MostNamed} more" : "") +
-                "; back up each that you need, as in 'qublk backup run REPO " +
-                $"{lost[0].Title} --protect', and repeat the command with --drop-snapshots");
+                (lost.Length > MostNamed ? $" and {lost.Length - MostNamed} more" : ""),
+                $"back up each that you need, as in 'qublk backup run REPO {lost[0].Title} --protect', and " +
+                "repeat the command with --drop-snapshots");
         }
     }
 

@@ -33,7 +33,7 @@ internal sealed class SnapshotSteps(ClusterAccess cluster, VolumeWork target, Jo
             if (restore.Problem is { } problem)
             {
                 throw new CommandException(
-                    ExitCode.BadImage, $"{problem}; see 'qublk volume explain {volume.Name}'");
+                    ExitCode.BadImage, problem, $"see 'qublk volume explain {volume.Name}'");
             }
 
             try
@@ -118,7 +118,7 @@ internal sealed class SnapshotSteps(ClusterAccess cluster, VolumeWork target, Jo
         if (damaged.Length > 0)
         {
             throw new CommandException(ExitCode.BadImage,
-                $"copies of snapshots are damaged, and cannot be repaired: {string.Join(", ", damaged)}; " +
+                $"copies of snapshots are damaged, and cannot be repaired: {string.Join(", ", damaged)}",
                 $"see 'qublk snapshot list {volume.Name}'");
         }
 

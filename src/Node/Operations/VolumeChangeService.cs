@@ -58,7 +58,7 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
         {
             throw new CommandException(
                 ExitCode.NotFound,
-                $"nothing was changed: no disk has the class {named}; see 'qublk disk list'");
+                $"nothing was changed: no disk has the class {named}", "see 'qublk disk list'");
         }
 
         await cluster.ChangePoliciesAsync(
@@ -115,8 +115,8 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
             plan.Volume.Configuration)
         {
             throw new CommandException(ExitCode.Busy,
-                $"nothing was changed: the replicas of volume {volume} have changed meanwhile; see " +
-                $"'qublk volume explain {volume}'");
+                $"nothing was changed: the replicas of volume {volume} have changed meanwhile",
+                $"see 'qublk volume explain {volume}'");
         }
 
         // From here on, an operator who stops waiting must not leave the volume half way.
@@ -158,8 +158,8 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
         if (now.Next is not null)
         {
             throw new CommandException(ExitCode.Busy,
-                $"the replicas of volume {volume.Name} are being changed; resize it when that has ended: " +
-                $"see 'qublk volume explain {volume.Name}'");
+                $"the replicas of volume {volume.Name} are being changed",
+                $"resize it when that has ended: see 'qublk volume explain {volume.Name}'");
         }
 
         await MakeRoomAsync(volume, sizeBytes, cancellationToken);

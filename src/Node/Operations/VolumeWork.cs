@@ -50,7 +50,7 @@ internal sealed class VolumeWork(ClusterAccess cluster, VolumeRecord subject, Jo
             volume, replica => observed.StatusOf(volume, replica) is { IsOpen: true }))
         {
             throw new CommandException(ExitCode.TimedOut,
-                $"volume {_name} reaches {there} of its replicas, and needs {group.WriteQuorum}; " +
+                $"volume {_name} reaches {there} of its replicas, and needs {group.WriteQuorum}",
                 "bring the others back or, if they are lost for good, see 'qublk volume accept-loss --help'");
         }
     });
@@ -145,7 +145,8 @@ internal sealed class VolumeWork(ClusterAccess cluster, VolumeRecord subject, Jo
         {
             throw new CommandException(ExitCode.TimedOut,
                 $"volume {_name} would stand still: it would need {wanted.WriteQuorum} replicas, and reach " +
-                $"{there}; bring the others back or remove them first");
+                $"{there}",
+                "bring the others back or remove them first");
         }
     });
 

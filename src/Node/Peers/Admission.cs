@@ -116,7 +116,8 @@ internal sealed class Admission(
         {
             throw new CommandException(ExitCode.Failure,
                 $"the clock of the node at {metadata.Address} says {ClockGap.Text(time.GetUtcNow())}, and " +
-                $"the cluster's authority was made on {ClockGap.Text(issuer.Life.BeganAt)}; set that clock");
+                $"the cluster's authority was made on {ClockGap.Text(issuer.Life.BeganAt)}",
+                "set that clock");
         }
     }
 

@@ -127,8 +127,8 @@ internal sealed class DuplicateGuard(
         {
             DaemonPresence other = await peers.To(Self.Address).AskAsync(
                 s_rpc.Path,
-                JsonSerializer.SerializeToUtf8Bytes(new DaemonPresence(_nonce, own), s_rpc.Order),
-                s_rpc.Answer, both.Token);
+                JsonSerializer.SerializeToUtf8Bytes(new DaemonPresence(_nonce, own), s_rpc.Request),
+                s_rpc.Response, both.Token);
             return other.Nonce == _nonce ? null : other.Place;
         }
         catch (PeerHttpException failure)

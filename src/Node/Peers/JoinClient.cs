@@ -84,7 +84,8 @@ internal sealed class JoinClient(JoinToken token)
         request.IsWitness && told.Message.EndsWith("it shows no certificate", StringComparison.Ordinal)
             ? new CommandException(ExitCode.Busy,
                 $"the node is not admitted: the node at {address} runs an older program, which does not " +
-                "support a witness; update all nodes first, see 'qublk upgrade plan'")
+                "support a witness",
+                "update all nodes first, see 'qublk upgrade plan'")
             : told;
 
     // The peer is not authenticated yet, so only what the token proves is accepted. The authority may have

@@ -43,8 +43,8 @@ internal sealed class JoinPlanner(
         if (!await levels.AllowsAsync(ClusterRules.JobsLevel, cancellationToken))
         {
             return old is null ? admit : throw new CommandException(ExitCode.Busy,
-                "a node can be replaced only after all nodes have run this release; join under a new name, " +
-                "and replace each replica");
+                "a node can be replaced only after all nodes have run this release",
+                "join under a new name, and replace each replica");
         }
 
         // The log would take a new node with an old first address for the old one, with all its promises.
@@ -73,7 +73,7 @@ internal sealed class JoinPlanner(
         metadata.State.Nodes.FirstOrDefault(node => node.IsMember && node.Name == request.Name) ??
         throw new CommandException(
             ExitCode.NotFound,
-            $"there is no node {request.Name} to replace; see 'qublk node list' on a member");
+            $"there is no node {request.Name} to replace", "see 'qublk node list' on a member");
 
     private async Task<JobStep[]> StepsAsync(
         ClusterState state, NodeRecord old, CancellationToken cancellationToken)
@@ -83,8 +83,8 @@ internal sealed class JoinPlanner(
         if (reports.Any(report => report?.Node == old.Id))
         {
             throw new CommandException(ExitCode.Busy,
-                $"node {old.Name} still answers, so it is not replaced; stop its daemon, or retire it: " +
-                $"qublk node drain {old.Name}");
+                $"node {old.Name} still answers, so it is not replaced",
+                $"stop its daemon, or retire it: qublk node drain {old.Name}");
         }
 
         HashSet<ReplicaName> whole = [.. reports.SelectMany(report => report?.Replicas ?? [])

@@ -7,6 +7,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Ublk;
 using Ublk.Node.Disks;
 using Ublk.Node.Volumes;
+using Ublk.Node.Volumes.Devices;
 using Ublk.Replication.Snapshots;
 using Ublk.Wire.Ids;
 
@@ -94,8 +95,8 @@ internal sealed class LocalAgent : INodeAgent
         if (request.IsFirst ? volume.Standing != VolumeStanding.Creating : decides)
         {
             throw new CommandException(ExitCode.Busy,
-                $"{request.Name} already votes; replace it: qublk volume replace-replica {volume.Name} " +
-                $"{request.Name.Replica}");
+                $"{request.Name} already votes",
+                $"replace it: qublk volume replace-replica {volume.Name} {request.Name.Replica}");
         }
 
         NodeDisk disk = _replicas.Disks.Find(replica.Disk) ??
@@ -139,8 +140,10 @@ internal sealed class LocalAgent : INodeAgent
         }
         catch (UblkException busy) when (busy.Error == UblkError.Busy)
         {
-            throw new CommandException(ExitCode.Busy,
-                $"{busy.Message}: its users then get I/O errors");
+            // The frontend's exception has no member for its advice.
+            const string Warning = ": its users then get I/O errors";
+            throw CommandException.FromMessage(
+                ExitCode.Busy, busy.Message + Warning, IVolumeDevice.InUseAdvice + Warning);
         }
     }
 
@@ -159,7 +162,7 @@ internal sealed class LocalAgent : INodeAgent
         }
 
         NewKey made = _newKey ?? throw new CommandException(
-            ExitCode.Busy, "no key was made on this node; begin again: qublk node rotate");
+            ExitCode.Busy, "no key was made on this node", "begin again: qublk node rotate");
         if (_credentials.ClockProblemOf(request.Certificate) is { } problem)
         {
             throw new CommandException(ExitCode.Failure, $"the node keeps its key: {problem}");

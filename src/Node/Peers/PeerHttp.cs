@@ -255,6 +255,7 @@ internal sealed class PeerHttpException(
 
     /// <summary>Converts this to a command error.</summary>
     public CommandException ToCommand(string node) => problem is not null
-        ? new CommandException((ExitCode)problem.ExitCode, problem.Detail) { Reason = problem.Reason }
+        ? CommandException.FromMessage(
+            (ExitCode)problem.ExitCode, problem.Detail, problem.Advice, problem.Reason)
         : new CommandException(ExitCode.TimedOut, $"node {node} ({Address}) does not answer: {Message}");
 }

@@ -22,22 +22,22 @@ internal sealed class PeerRpcClient(RpcRoutes own, uint ownNumber, PeerClients p
             path, new PeerBytesRequest(source, offsetBytes, buffer.Length), buffer, s_readLimit,
             cancellationToken);
 
-    public async Task<TAnswer> AskAsync<TOrder, TAnswer>(
-        NodeRecord node, Rpc<TOrder, TAnswer> rpc, TOrder request,
+    public async Task<TResponse> AskAsync<TRequest, TResponse>(
+        NodeRecord node, Rpc<TRequest, TResponse> rpc, TRequest request,
         CancellationToken cancellationToken)
     {
-        byte[] body = JsonSerializer.SerializeToUtf8Bytes(request, rpc.Order);
+        byte[] body = JsonSerializer.SerializeToUtf8Bytes(request, rpc.Request);
         if (node.Id != ownNumber)
         {
             return await new RemoteAgent(peers.To(node.Address), node.Name).AskAsync(
-                rpc.Path, body, rpc.Answer, rpc.Limit, cancellationToken);
+                rpc.Path, body, rpc.Response, rpc.Limit, cancellationToken);
         }
 
         try
         {
             return RpcRoutes.Read(
                 await own.AnswerAsync(rpc.Path, body, cancellationToken),
-                rpc.Answer);
+                rpc.Response);
         }
         catch (Exception failure) when (failure is not CommandException && ExitCodes.Of(failure) is { } code)
         {

@@ -266,11 +266,11 @@ internal sealed class PeerServer : IAsyncDisposable
             return new VoterList([]);
         });
 
-    private static async Task AskedAsync<TOrder, TAnswer>(
-        HttpContext context, JsonTypeInfo<TOrder> type, JsonTypeInfo<TAnswer> answerType,
-        Func<TOrder, Task<TAnswer>> work)
+    private static async Task AskedAsync<TRequest, TResponse>(
+        HttpContext context, JsonTypeInfo<TRequest> type, JsonTypeInfo<TResponse> answerType,
+        Func<TRequest, Task<TResponse>> work)
     {
-        TOrder request = RpcRoutes.Read(await BodyOfAsync(context), type);
+        TRequest request = RpcRoutes.Read(await BodyOfAsync(context), type);
         await AnsweredAsync(context, answerType, () => work(request));
     }
 

@@ -49,7 +49,8 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
             if (record.Epoch != 0 || record.Restore is not null)
             {
                 throw new CommandException(ExitCode.Busy,
-                    $"volume {volume} was attached before, so it may not be empty; delete it and start anew");
+                    $"volume {volume} was attached before, so it may not be empty",
+                    "delete it and start anew");
             }
 
             NodeVolumes volumes = _cluster.Node.Volumes;

@@ -65,8 +65,13 @@ internal sealed class RestoredVolume(
     {
         if (await SubmitAsync(operation, range, bytes) is not BlockStatus.Ok and var status)
         {
-            throw new CommandException(ExitCode.Failure, served.Loss ??
-                $"a write has failed: {Errno.Describe(BlockStatusMap.ToErrno(status))}; " +
+            if (served.Loss is { } loss)
+            {
+                throw new CommandException(ExitCode.Failure, loss);
+            }
+
+            throw new CommandException(ExitCode.Failure,
+                $"a write has failed: {Errno.Describe(BlockStatusMap.ToErrno(status))}",
                 $"see 'qublk volume explain {served.Name}'");
         }
     }

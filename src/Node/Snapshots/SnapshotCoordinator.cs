@@ -75,7 +75,8 @@ internal sealed class SnapshotCoordinator(
                 {
                     throw new CommandException(ExitCode.Busy,
                         "no snapshot was taken: the volumes could not be cut within the 200 ms for which " +
-                        "their writes may wait; try again when their nodes are less busy");
+                        "their writes may wait",
+                        "try again when their nodes are less busy");
                 }
 
                 await Task.Delay(s_pause, time, cancellationToken);
@@ -148,7 +149,8 @@ internal sealed class SnapshotCoordinator(
         {
             throw new CommandException(ExitCode.Failure,
                 "no snapshot was taken: a filesystem was thawed before the cut was made, as it is 10 s " +
-                "after its freeze began; try again");
+                "after its freeze began",
+                "try again");
         }
     }
 
@@ -259,8 +261,9 @@ internal sealed class SnapshotCoordinator(
         {
             Damage[member.Volume.Id] = [new(Replica: null, "a snapshot found that its replicas differ")];
             throw new CommandException(ExitCode.BadImage,
-                $"no snapshot was taken: the replicas of volume {member.Volume.Name} differ, and none " +
-                $"has a majority; compare them: qublk volume scrub {member.Volume.Name}");
+                $"no snapshot was taken: the replicas of volume {member.Volume.Name} differ, and none has " +
+                "a majority",
+                $"compare them: qublk volume scrub {member.Volume.Name}");
         }
 
         if (equal.Length < digests.Length)

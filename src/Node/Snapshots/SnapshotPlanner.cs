@@ -47,8 +47,8 @@ internal sealed class SnapshotPlanner(
         if (!IsReplicated && request.Copies > 1)
         {
             throw new CommandException(ExitCode.Busy,
-                "no snapshot was taken: it can have one copy until all nodes are known to be upgraded; see " +
-                "'qublk upgrade plan'") { Reason = Reasons.OldProgram };
+                "no snapshot was taken: it can have one copy until all nodes are known to be upgraded",
+                "see 'qublk upgrade plan'") { Reason = Reasons.OldProgram };
         }
 
         try
@@ -83,15 +83,15 @@ internal sealed class SnapshotPlanner(
         }
     }
 
-    private static CommandException Refusal(VolumeRecord volume, string why) =>
-        new(ExitCode.Busy, $"no snapshot of volume {volume.Name} can be taken: {why}");
+    private static CommandException Refusal(VolumeRecord volume, string why, string? advice = null) =>
+        new(ExitCode.Busy, $"no snapshot of volume {volume.Name} can be taken: {why}", advice);
 
     private VolumeRecord Checked(VolumeRecord volume) => volume switch
     {
         { Standing: not VolumeStanding.Ready } => throw Refusal(volume, "it is being created or deleted"),
         { Incompleteness: { } why } => throw new CommandException(ExitCode.Busy, why),
         { Role: SiteRole.Standby } when !IsOfStandby => throw Refusal(
-            volume, $"it is a standby; use one of its points, see 'qublk snapshot list {volume.Name}'"),
+            volume, "it is a standby", $"use one of its points, see 'qublk snapshot list {volume.Name}'"),
         _ when DrillVolume.Is(volume) => throw Refusal(volume, "it belongs to a drill"),
         _ => volume,
     };
@@ -156,8 +156,8 @@ internal sealed class SnapshotPlanner(
         if (request.Name is { } given)
         {
             return Find(given) is not { } taken ? given : throw new CommandException(ExitCode.Busy,
-                $"snapshot {taken.Title} exists already; choose another name, or delete it: " +
-                $"qublk snapshot delete {taken.Title}");
+                $"snapshot {taken.Title} exists already",
+                $"choose another name, or delete it: qublk snapshot delete {taken.Title}");
         }
 
         return SnapshotRecord.FreeName("snap", time.GetUtcNow(), name => Find(name) is not null);
@@ -171,7 +171,7 @@ internal sealed class SnapshotPlanner(
         if (writer is not null && SnapshotInventory.IsOld(look.ReportOf(writer.Id)))
         {
             throw Refusal(volume,
-                $"its host {writer.Name} runs a release without snapshots; see 'qublk upgrade plan'");
+                $"its host {writer.Name} runs a release without snapshots", "see 'qublk upgrade plan'");
         }
 
         // An attach without a quorum would hold up the node's other attaches for half a minute.
@@ -179,7 +179,7 @@ internal sealed class SnapshotPlanner(
         if (writer is null && look.OpenIn(volume, group) < group.WriteQuorum)
         {
             throw Refusal(
-                volume, $"too few replicas are reachable; see 'qublk volume explain {volume.Name}'");
+                volume, "too few replicas are reachable", $"see 'qublk volume explain {volume.Name}'");
         }
 
         SourceReplicaVerdict verdict = ChoiceFor(volume, inventory).Decide();
@@ -206,15 +206,16 @@ internal sealed class SnapshotPlanner(
         if (problem is not null)
         {
             return mayWait ? null
-                : throw Refusal(volume, $"{problem}; see 'qublk volume explain {volume.Name}'");
+                : throw Refusal(volume, problem, $"see 'qublk volume explain {volume.Name}'");
         }
 
         // Only the copies of a replicated snapshot are compared with each other.
         if (volume.IsInDoubt() && volume.ImageDamage().Any(found => found.Replica is null) &&
             request.Node is null && !(IsReplicated && verdict.Sources is [_, _, ..]))
         {
-            throw Refusal(volume, "its replicas differ, and it is not known which is correct; choose one " +
-                $"with --node, or see 'qublk volume explain {volume.Name}'");
+            throw Refusal(volume,
+                "its replicas differ, and it is not known which is correct",
+                $"choose one with --node, or see 'qublk volume explain {volume.Name}'");
         }
 
         return verdict.MayPass && _looksForAll++ < MostLooksForAll ? null : new CutMember(

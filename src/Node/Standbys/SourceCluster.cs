@@ -45,12 +45,13 @@ internal sealed class SourceCluster : IDisposable
         {
             // The source's own advice is for other clients, and names another role.
             throw new CommandException(refusal.Code,
-                $"in the source cluster: {refusal.Message.Split("; ")[0]}; make a new access there: " +
-                "qublk access create NAME --role standby --volumes VOLUME");
+                $"in the source cluster: {refusal.Problem}",
+                "make a new access there: qublk access create NAME --role standby --volumes VOLUME");
         }
         catch (CommandException failure)
         {
-            throw new CommandException(failure.Code, $"in the source cluster: {failure.Message}");
+            throw new CommandException(
+                failure.Code, $"in the source cluster: {failure.Problem}", failure.Advice);
         }
     }
 

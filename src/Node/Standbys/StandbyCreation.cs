@@ -70,20 +70,22 @@ internal sealed class StandbyCreation(
     {
         null or { Filling: StandbyRules.Filling } => new Member(name, source, null, null),
         { Role: SiteRole.Standby } => throw new CommandException(
-            ExitCode.Busy, $"standby {name} already exists; see 'qublk standby list'")
+            ExitCode.Busy, $"standby {name} already exists", "see 'qublk standby list'")
         {
             Reason = Reasons.Exists,
         },
         var volume when CommonOf(volume, source) is { } common => volume.Attachment is { IsTemporary: false }
             ? throw new CommandException(ExitCode.Busy,
-                $"volume {name} is attached; stop its users, and detach it first: qublk volume detach {name}")
+                $"volume {name} is attached",
+                $"stop its users, and detach it first: qublk volume detach {name}")
             {
                 Reason = Reasons.Attached,
             }
             : new Member(name, source, volume, common),
         _ => throw new CommandException(ExitCode.Busy,
             $"volume {name} already exists, and has no point in common with volume {source.Name} of the " +
-            $"source cluster; give the standby another name, and add --source {source.Name}")
+            "source cluster",
+            $"give the standby another name, and add --source {source.Name}")
         {
             Reason = Reasons.Exists,
         },
@@ -164,7 +166,8 @@ internal sealed class StandbyCreation(
         }
 
         return kept.All(one => one.State == SnapshotState.Safe) ? name : throw new CommandException(
-            ExitCode.Busy, $"{stays} too few replicas have room for snapshot {name}; make room, and repeat");
+            ExitCode.Busy,
+            $"{stays} too few replicas have room for snapshot {name}", "make room, and repeat");
     }
 
     private async Task SetDemotedAsync(string[] volumes, bool isDemoted)

@@ -146,7 +146,8 @@ internal sealed class StandbyService(
         {
             throw new CommandException(ExitCode.Busy,
                 $"nothing was promoted: volume {name} has no contents yet and would be deleted, but is " +
-                $"protected; allow it with: qublk volume set {name} --protection off")
+                "protected",
+                $"allow it with: qublk volume set {name} --protection off")
             {
                 Reason = Reasons.Protected,
             };

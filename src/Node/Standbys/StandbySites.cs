@@ -163,8 +163,8 @@ internal sealed class StandbySites(
                 if (!mayDelete)
                 {
                     throw new CommandException(ExitCode.Failure,
-                        $"there is not enough space on node {node.Name} for a round beside the newest " +
-                        "point; free some there");
+                        $"there is not enough space on node {node.Name} for a round beside the newest point",
+                        "free some there");
                 }
 
                 _ = await _cluster.Node.Rpcs.AskAsync(

@@ -127,8 +127,9 @@ internal static class AttachmentRules
         string name = state.Node(other)?.Name ?? $"{other}";
         string here = state.Node(node.Value)?.Name ?? $"{node}";
         return new CommandException(ExitCode.Busy,
-            $"volume {volume.Name} is attached to node {name}; move it: qublk volume move {volume.Name} " +
-            $"{here}; or, when {name} is gone, repeat the command with --takeover")
+            $"volume {volume.Name} is attached to node {name}",
+            $"move it: qublk volume move {volume.Name} {here}; or, when {name} is gone, repeat the command " +
+            "with --takeover")
         {
             Reason = Reasons.Attached,
         };

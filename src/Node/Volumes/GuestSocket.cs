@@ -79,7 +79,7 @@ internal sealed class GuestSocket
         {
             listener.Dispose();
             throw failure.SocketErrorCode == SocketError.AddressAlreadyInUse
-                ? new CommandException(ExitCode.Busy, $"{path} is in use; give --vhost-user another path")
+                ? new CommandException(ExitCode.Busy, $"{path} is in use", "give --vhost-user another path")
                 : new CommandException(ExitCode.Failure, $"cannot listen at {path}: {failure.Message}");
         }
     }

@@ -184,7 +184,8 @@ internal sealed partial class NodeReplicas
             DurableFile.Replace(image + ForgottenMark, [], UnixFileMode.UserRead);
             throw new CommandException(ExitCode.Busy,
                 $"node {_directory.Identity!.Name} has files of an earlier replica {request.Name.Replica}, " +
-                "which stay; repeat the command, and the new replica gets another number");
+                "which stay",
+                "repeat the command, and the new replica gets another number");
         }
 
         if (there is null)

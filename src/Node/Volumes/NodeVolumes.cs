@@ -133,9 +133,8 @@ internal sealed partial class NodeVolumes(VolumeServices host)
                     await TryTakeFromPartnerAsync(request.Volume, cancellationToken);
                 return isTaken || there.IsAs(request) ? await there.ReportAsync()
                     : throw new CommandException(ExitCode.Busy,
-                        $"volume {request.Volume} is attached here with different options; " +
-                        "detach it first: " +
-                        $"qublk volume detach {request.Volume}");
+                        $"volume {request.Volume} is attached here with different options",
+                        $"detach it first: qublk volume detach {request.Volume}");
             }
 
             try
@@ -249,7 +248,8 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     /// <summary>An attachment, by its volume's name and ID.</summary>
     /// <exception cref="CommandException">The volume is not attached here.</exception>
     public ServedVolume Required(string volume, string id) => Find(volume) is { } found && found.Id == id
-        ? found : throw new CommandException(ExitCode.Busy, $"volume {volume} has left its host; try again");
+        ? found : throw new CommandException(ExitCode.Busy,
+            $"volume {volume} has left its host", "try again");
 
     private ServedVolume? Find(string volume)
     {

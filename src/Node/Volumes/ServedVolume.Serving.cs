@@ -32,7 +32,8 @@ internal sealed partial class ServedVolume
 
             throw new CommandException(ExitCode.TimedOut,
                 $"volume {Name} was not ready within {s_serveLimit.TotalSeconds} s: " +
-                $"{await _local.ProblemAsync()}; see 'qublk volume explain {Name}'");
+                await _local.ProblemAsync(),
+                $"see 'qublk volume explain {Name}'");
         }
 
         await StartFrontendsAsync(_local.Target!);
@@ -69,7 +70,8 @@ internal sealed partial class ServedVolume
         {
             throw new CommandException(ExitCode.TimedOut,
                 $"volume {Name} was not shared: its new device could not be read within " +
-                $"{s_serveLimit.TotalSeconds} s; see 'qublk volume explain {Name}'");
+                $"{s_serveLimit.TotalSeconds} s",
+                $"see 'qublk volume explain {Name}'");
         }
 
         if (_attachment.Loss is { } why)

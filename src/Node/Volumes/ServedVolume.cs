@@ -64,7 +64,7 @@ internal sealed partial class ServedVolume : IDisposable
     /// <summary>Its writer, for the calls that any thread may make.</summary>
     /// <exception cref="CommandException">It has none now.</exception>
     public ClusterVolumeTarget Writer => _local.Target ?? throw new CommandException(
-        ExitCode.Busy, $"volume {Name} is not served now; see 'qublk volume explain {Name}'");
+        ExitCode.Busy, $"volume {Name} is not served now", $"see 'qublk volume explain {Name}'");
 
     /// <summary>What the daemon itself has written, or begun to.</summary>
     public long FilledBytes => Volatile.Read(ref _filledBytes);

@@ -33,8 +33,8 @@ internal sealed class VolumeFreezes(VolumeHook hook, VolumeRunDirectory run, Tim
         if (!hook.IsSet)
         {
             throw new CommandException(ExitCode.Failure,
-                $"the host of volume {volume} has no hook that could freeze it; set one with " +
-                "'qublk serve --hook FILE', or leave out --freeze");
+                $"the host of volume {volume} has no hook that could freeze it",
+                "set one with 'qublk serve --hook FILE', or leave out --freeze");
         }
 
         Freeze freeze = Begin(volume, id);
@@ -100,7 +100,7 @@ internal sealed class VolumeFreezes(VolumeHook hook, VolumeRunDirectory run, Tim
         lock (_lock)
         {
             return _freezes.TryAdd(volume, freeze) ? freeze : throw new CommandException(
-                ExitCode.Busy, $"volume {volume} is frozen for another snapshot; try again in a moment");
+                ExitCode.Busy, $"volume {volume} is frozen for another snapshot", "try again in a moment");
         }
     }
 

@@ -131,13 +131,13 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
         if (!isForced && _nbd is not null && await _nbd.ConnectionCountAsync() is > 0 and int count)
         {
             throw new CommandException(ExitCode.Busy,
-                $"{count} NBD clients use volume {request.Volume}; disconnect them first, or use --force");
+                $"{count} NBD clients use volume {request.Volume}", "disconnect them first, or use --force");
         }
 
         if (!isForced && _guest is { Server.IsInUse: true })
         {
             throw new CommandException(ExitCode.Busy,
-                $"a guest uses volume {request.Volume} through {VhostUser}; stop it first, or use --force");
+                $"a guest uses volume {request.Volume} through {VhostUser}", "stop it first, or use --force");
         }
 
         if (request.VhostUser is not null)
@@ -282,10 +282,12 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
         }
 
         return DeviceOf(isNbd: host.Driver is null) ?? throw new CommandException(ExitCode.Unsupported,
-            "this kernel has no ublk driver; load it with 'modprobe ublk_drv' or, before Linux 6.5, " +
-            "'modprobe nbd', or see 'qublk doctor'. To serve NBD clients instead: qublk volume attach " +
-            $"{request.Volume} --node {host.Metadata.State.Node(host.Node.Value)?.Name} --nbd" +
-            (request.IsReadOnly ? " --read-only" : "") + (request.TakesOver ? " --takeover" : ""));
+            "this kernel has no ublk driver",
+            "load it with 'modprobe ublk_drv' or, before Linux 6.5, 'modprobe nbd', or see 'qublk doctor'. " +
+            $"To serve NBD clients instead: qublk volume attach {request.Volume} --node " +
+            $"{host.Metadata.State.Node(host.Node.Value)?.Name} --nbd" +
+            (request.IsReadOnly ? " --read-only" : "") +
+            (request.TakesOver ? " --takeover" : ""));
     }
 
     private async Task StartDeviceAsync(Loop loop, IBlockTarget target, PayloadPool pool)

@@ -69,7 +69,7 @@ public sealed class LossAnswerTests
     [Fact]
     public void WithoutAPlanTheVerdictIsNeverSafe()
     {
-        var answer = LossAnswer.Without(ExitCode.TimedOut, "there is no leader; see 'qublk node list'");
+        var answer = LossAnswer.Without(ExitCode.TimedOut, "there is no leader", "see 'qublk node list'");
         Assert.Equal(("no", "there is no leader"), (answer.Word, answer.Because));
         Assert.Equal(["See 'qublk node list'"], answer.Remarks);
         Assert.Equal("unknown", LossAnswer.Without(ExitCode.NotFound, "the leader is too old").Word);

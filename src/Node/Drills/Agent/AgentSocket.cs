@@ -29,7 +29,8 @@ internal sealed class AgentSocket(string run, TimeProvider time)
 
     /// <summary>Asks the agent.</summary>
     /// <exception cref="CommandException">It refused, or did not answer.</exception>
-    public async Task<TAnswer> AskAsync<TOrder, TAnswer>(Rpc<TOrder, TAnswer> rpc, TOrder peerRequest)
+    public async Task<TResponse> AskAsync<TRequest, TResponse>(
+        Rpc<TRequest, TResponse> rpc, TRequest peerRequest)
     {
         // Shorter than the coordinator's wait, so that it learns which process is silent.
         using var limit = new CancellationTokenSource(rpc.Limit * 0.8, time);
@@ -37,11 +38,11 @@ internal sealed class AgentSocket(string run, TimeProvider time)
         try
         {
             await socket.ConnectAsync(SocketPath.EndPointOf(Path), limit.Token);
-            byte[] body = JsonSerializer.SerializeToUtf8Bytes(peerRequest, rpc.Order);
+            byte[] body = JsonSerializer.SerializeToUtf8Bytes(peerRequest, rpc.Request);
             await SendAsync(socket, [.. Encoding.UTF8.GetBytes(rpc.Path + '\n'), .. body], limit.Token);
             return await ReceiveAsync(socket, limit.Token) switch
             {
-                [0, .. byte[] answer] => RpcRoutes.Read(answer, rpc.Answer),
+                [0, .. byte[] answer] => RpcRoutes.Read(answer, rpc.Response),
                 [byte code, .. byte[] text] =>
                     throw new CommandException((ExitCode)code, Encoding.UTF8.GetString(text)),
                 _ => throw new IOException("the agent closed the connection"),
@@ -51,7 +52,7 @@ internal sealed class AgentSocket(string run, TimeProvider time)
             failure is SocketException or IOException or OperationCanceledException)
         {
             throw new CommandException(limit.IsCancellationRequested ? ExitCode.TimedOut : ExitCode.Failure,
-                "its drill agent does not answer; start it: systemctl enable --now qublk-drill.service");
+                "its drill agent does not answer", "start it: systemctl enable --now qublk-drill.service");
         }
     }
 

@@ -24,7 +24,7 @@ internal static class HostProgram
         }
         catch (Win32Exception)
         {
-            throw new CommandException(ExitCode.NotFound, $"its agent cannot run {program}; install it");
+            throw new CommandException(ExitCode.NotFound, $"its agent cannot run {program}", "install it");
         }
     }
 }

@@ -64,7 +64,7 @@ internal sealed class ReportVerifier(IReadOnlyList<string>? trusted)
         }
 
         throw new CommandException(ExitCode.Usage,
-            $"--authority: {file} has no certificate; give authority.pem from a node's data directory");
+            $"--authority: {file} has no certificate", "give authority.pem from a node's data directory");
     }
 
     private static byte[] Read(string directory, string name)
@@ -108,7 +108,8 @@ internal sealed class ReportVerifier(IReadOnlyList<string>? trusted)
         if (head is null)
         {
             throw new CommandException(ExitCode.NotFound,
-                $"{log.Root} has no report and no audit log; to get one: qublk drill report --to DIRECTORY");
+                $"{log.Root} has no report and no audit log",
+                "to get one: qublk drill report --to DIRECTORY");
         }
 
         IEnumerable<AuditRecord> records = log.Lines.Select(AuditChain.Read).OfType<AuditRecord>();

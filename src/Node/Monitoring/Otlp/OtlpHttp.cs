@@ -51,8 +51,8 @@ internal static class OtlpHttp
                 CryptographicException or ArgumentException)
         {
             throw new CommandException(ExitCode.Usage,
-                $"TLS to the collector cannot be set up: {failure.Message.TrimEnd('.')}; name a PEM " +
-                $"file in OTEL_EXPORTER_OTLP_{variable} (systemctl edit qublk)");
+                $"TLS to the collector cannot be set up: {failure.Message.TrimEnd('.')}",
+                $"name a PEM file in OTEL_EXPORTER_OTLP_{variable} (systemctl edit qublk)");
         }
     }
 }

@@ -129,7 +129,7 @@ internal sealed partial record OtlpSettings(OtlpTarget? Metrics, OtlpTarget? Tra
         // Without the value, which may be a secret.
         public CommandException Wrong(string expected) => new(
             ExitCode.Usage,
-            $"the variable {Name} must be {expected}; correct it (systemctl edit qublk), or set " +
-            "telemetry to off");
+            $"the variable {Name} must be {expected}",
+            "correct it (systemctl edit qublk), or set telemetry to off");
     }
 }

@@ -64,13 +64,11 @@ internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<st
     }
 
     /// <summary>The answer if there is no plan.</summary>
-    /// <param name="message">Its error: the cause, and after a semicolon the advice.</param>
-    public static LossAnswer Without(ExitCode code, string message)
+    public static LossAnswer Without(ExitCode code, string problem, string? advice = null)
     {
         // Without a leader that answers, nothing fails over. Other errors say nothing about the cluster.
-        string[] parts = message.Split("; ", 2);
-        return new LossAnswer(code == ExitCode.TimedOut ? "no" : "unknown", parts[0],
-            parts is [_, { Length: > 0 } advice] ? [$"{char.ToUpperInvariant(advice[0])}{advice[1..]}"] : []);
+        return new LossAnswer(code == ExitCode.TimedOut ? "no" : "unknown", problem,
+            advice is { Length: > 0 } ? [$"{char.ToUpperInvariant(advice[0])}{advice[1..]}"] : []);
     }
 
     private static bool WouldStop(VolumeFateView fate) => fate.Outcome == WhatIfOutcome.Stops &&

@@ -15,7 +15,7 @@ internal static class PageAssets
     public static async Task WriteAsync(HttpContext context, string name)
     {
         Asset asset = s_assets.Value.GetValueOrDefault(name) ??
-            throw new CommandException(ExitCode.NotFound, $"the status page has no file {name}; open /");
+            throw new CommandException(ExitCode.NotFound, $"the status page has no file {name}", "open /");
 
         // The browser asks each time, so that after an upgrade it never mixes the files of two releases.
         context.Response.Headers.CacheControl = "no-cache";

@@ -86,8 +86,9 @@ internal static class PageRoutes
             await page.WriteAsync(part, context.RequestAborted);
             if (page.Length > LargestReportBytes)
             {
-                throw new CommandException(ExitCode.BadImage, $"the report of drill {drill} is too large " +
-                    $"to show; save it: qublk drill report {drill} --html FILE");
+                throw new CommandException(ExitCode.BadImage,
+                    $"the report of drill {drill} is too large to show",
+                    $"save it: qublk drill report {drill} --html FILE");
             }
         }
 

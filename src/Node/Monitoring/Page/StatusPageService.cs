@@ -63,7 +63,7 @@ internal sealed class StatusPageService
         if (volume.Length > 0 && !(await CurrentAsync()).Has(volume))
         {
             throw new CommandException(
-                ExitCode.NotFound, $"there is no volume {volume}; see 'qublk volume list'");
+                ExitCode.NotFound, $"there is no volume {volume}", "see 'qublk volume list'");
         }
 
         Task<IReadOnlyList<PlotPoint>> reading;
@@ -102,8 +102,12 @@ internal sealed class StatusPageService
         catch (OperationCanceledException) when (limit.IsCancellationRequested)
         {
             return LossAnswer.Without(ExitCode.TimedOut,
-                $"the metadata leader has not answered within {s_planLimit.TotalSeconds} s; " +
+                $"the metadata leader has not answered within {s_planLimit.TotalSeconds} s",
                 "see 'qublk node list'");
+        }
+        catch (CommandException failure)
+        {
+            return LossAnswer.Without(failure.Code, failure.Problem, failure.Advice);
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is { } code)
         {

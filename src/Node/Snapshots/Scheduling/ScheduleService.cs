@@ -114,8 +114,8 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
         if (schedule.Node is { } node && node != cluster.Node.Identity.Name)
         {
             throw new CommandException(ExitCode.Usage,
-                $"a backup schedule is set on the node that runs it; this is node " +
-                $"{cluster.Node.Identity.Name}, so run the command on node {node}");
+                "a backup schedule is set on the node that runs it",
+                $"this is node {cluster.Node.Identity.Name}, so run the command on node {node}");
         }
 
         cluster.RequireDataNode("it runs no backups");

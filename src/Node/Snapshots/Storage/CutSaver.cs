@@ -46,14 +46,16 @@ internal static class CutSaver
             throw new CommandException(ExitCode.Failure,
                 $"node {store.NodeName} has no space for snapshot {lease.Volume}@{lease.Name}: it would be " +
                 $"a full copy of up to {Sizes.Format(copy.DataBytes)}, and {Sizes.Format(cut.SpaceBytes)} " +
-                "are left for snapshots ('serve --snapshot-room'); see 'qublk snapshot list'");
+                "are left for snapshots ('serve --snapshot-room')",
+                "see 'qublk snapshot list'");
         }
         catch (IOException) when (refusing is { } quota)
         {
             throw new CommandException(ExitCode.Failure,
                 $"node {store.NodeName} has no room for snapshot {lease.Volume}@{lease.Name}: its " +
                 $"snapshots may take {Sizes.Format(quota.LimitBytes)} ('serve --snapshot-room'), and must " +
-                $"leave {Sizes.Format(quota.ReserveBytes)} of its disk free; see 'qublk snapshot list'");
+                $"leave {Sizes.Format(quota.ReserveBytes)} of its disk free",
+                "see 'qublk snapshot list'");
         }
         finally
         {

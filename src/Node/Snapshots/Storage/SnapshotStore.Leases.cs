@@ -107,19 +107,20 @@ internal sealed partial class SnapshotStore
         if (_kept.Values.Any(one => IsSame(one.Record.Replica, one.Record.Name)))
         {
             return new(ExitCode.Busy,
-                $"snapshot {lease.Volume}@{lease.Name} exists already; choose another name");
+                $"snapshot {lease.Volume}@{lease.Name} exists already", "choose another name");
         }
 
         if (Lasting.Any(other => IsSame(other.Replica, other.Name)))
         {
-            return new(ExitCode.Busy, $"snapshot {lease.Volume}@{lease.Name} is being taken; " +
+            return new(ExitCode.Busy,
+                $"snapshot {lease.Volume}@{lease.Name} is being taken",
                 $"if that command was killed, try again in {SnapshotRpcs.Lease.TotalSeconds} s");
         }
 
         if (Lasting.Count() >= MostHolds || _leases.ContainsKey(lease.Facts.Id))
         {
             return new(ExitCode.Busy,
-                $"node {NodeName} has {MostHolds} cuts and readings; wait for some to end");
+                $"node {NodeName} has {MostHolds} cuts and readings", "wait for some to end");
         }
 
         return null;
@@ -132,7 +133,8 @@ internal sealed partial class SnapshotStore
             SnapshotLease lease = _leases.GetValueOrDefault(id) ??
                 throw new CommandException(ExitCode.NotFound,
                 $"node {NodeName} does not have that cut or reading any more: it was closed, its lease ran " +
-                "out, or the daemon has restarted; begin again");
+                "out, or the daemon has restarted",
+                "begin again");
             string? end = lease is { Shortage: { } shortage, Cut.Problem: { } problem }
                 ? $"{problem}. Node {NodeName} has no room for a cut of a volume that is being written: " +
                     shortage

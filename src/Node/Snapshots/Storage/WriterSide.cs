@@ -34,7 +34,7 @@ internal static class WriterSide
             return (volume?.Role == SiteRole.Standby ? await IsWholeAsync(served, request.Point, ended)
                 : volume?.MayBeCut(served.FilledBytes > 0) == true)
                 ? Nothing.Value : throw new CommandException(
-                    ExitCode.Busy, $"volume {served.Name} was being rolled back; repeat the command");
+                    ExitCode.Busy, $"volume {served.Name} was being rolled back", "repeat the command");
         });
         routes.MapOrder(SnapshotRpcs.Freeze, async request =>
         {
