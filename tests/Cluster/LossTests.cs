@@ -30,7 +30,7 @@ public sealed partial class LossTests
                 await lost.StartAsync();
             }
 
-            Assert.Contains("was last written at 20", await WalkAsync(cluster, "### Two hosts are gone"));
+            Assert.Contains("was last written at 20", await WalkAsync(cluster, "## Two hosts are gone"));
             load.Redirect(gamma.SocketOf("db"));
             load.Resume();
             await load.GoOnAsync(300);
@@ -102,7 +102,8 @@ public sealed partial class LossTests
     // Runs the commands of a section of the manual, each on the host that its comment names.
     private static async Task<string> WalkAsync(TestCluster cluster, string heading)
     {
-        string[] manual = await File.ReadAllLinesAsync(Path.Combine(Checkout.Root, "docs", "OPERATIONS.md"));
+        string[] manual =
+            await File.ReadAllLinesAsync(Path.Combine(Checkout.Root, "docs", "operate/recovery.md"));
         var said = new List<string>();
         string token = "";
         foreach (Match line in manual.SkipWhile(text => text != heading).Skip(1)

@@ -63,8 +63,8 @@ internal sealed class ClusterLink(AccessFile file, TimeProvider time) : IAdminLi
         IEnumerable<string> problems =
             failed.OrderBy(one => one.Index).Select(one => $"{file.Addresses[one.Index]}: {one.Problem}");
         throw new CommandException(ExitCode.Failure,
-            $"no node of the cluster can be reached: {string.Join("; ", problems)}; check that the daemons " +
-            "run with the setting 'remote', and that no firewall blocks the port");
+            $"no node of the cluster can be reached: {string.Join("; ", problems)}",
+            "check that the daemons run with the setting 'remote', and that no firewall blocks the port");
     }
 
     public bool TryAnother(int tried)
@@ -84,7 +84,10 @@ internal sealed class ClusterLink(AccessFile file, TimeProvider time) : IAdminLi
     {
         foreach (Attempt attempt in await Task.WhenAll(late))
         {
-            await (attempt.Stream?.DisposeAsync().AsTask() ?? Task.CompletedTask);
+            if (attempt.Stream is { } stream)
+            {
+                await stream.DisposeAsync();
+            }
         }
     }
 

@@ -22,6 +22,8 @@ internal static class Problems
         // Nothing was done; the same request may be made again.
         MetadataException unavailable => Of(
             StatusCodes.Status503ServiceUnavailable, unavailable.Message, ExitCodes.Of(unavailable)!.Value),
+        CommandException command =>
+            Of(command.Code, command.Reason, command.Message) with { Advice = command.Advice },
         _ when ExitCodes.Of(exception) is { } code => Of(code, Reasons.Of(exception), exception.Message),
         _ => null,
     };
@@ -39,10 +41,18 @@ internal static class Problems
         Reason = ReasonOf(status),
     };
 
+    /// <summary>The reply for an error whose HTTP status does not follow from its exit code.</summary>
+    public static Problem Of(int status, CommandException error) =>
+        Of(status, error.Message, error.Code) with { Advice = error.Advice };
+
     private static Problem Of(ExitCode code, string? reason, string detail)
     {
-        int status = reason == Reasons.NoSpace ? StatusCodes.Status507InsufficientStorage
-            : reason == Reasons.TooFewNodes ? StatusCodes.Status409Conflict : StatusOf(code);
+        int status = reason switch
+        {
+            Reasons.NoSpace => StatusCodes.Status507InsufficientStorage,
+            Reasons.TooFewNodes => StatusCodes.Status409Conflict,
+            _ => StatusOf(code),
+        };
         return Of(status, detail, code) with { Reason = reason ?? ReasonOf(status) };
     }
 

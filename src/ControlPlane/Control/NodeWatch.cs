@@ -31,8 +31,14 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         bool stoodStill = nowMs - _lastMs > options.SilenceMs / 2;
         _lastMs = nowMs;
         _voters = voters;
-        bool hearsMajority = HasHeardMajority(afterMs: nowMs - options.SilenceMs, forMs: 0);
-        _steadyMs = !hearsMajority ? null : stoodStill ? nowMs : _steadyMs ?? nowMs;
+        if (!HasHeardMajority(afterMs: nowMs - options.SilenceMs, forMs: 0))
+        {
+            _steadyMs = null;
+        }
+        else if (stoodStill || _steadyMs is null)
+        {
+            _steadyMs = nowMs;
+        }
     }
 
     /// <summary>
@@ -109,9 +115,15 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         ? seen.HeardMs : _listedMs.GetValueOrDefault(node, _beganMs);
 
     /// <summary>How long a node has been continuously reachable; 0 if it was never heard here.</summary>
-    public long AliveMs(uint node, long nowMs) =>
-        node == self ? nowMs - _beganMs
-        : _nodes.GetValueOrDefault(node) is { Beat: not null } seen ? nowMs - seen.AliveSinceMs : 0;
+    public long AliveMs(uint node, long nowMs)
+    {
+        if (node == self)
+        {
+            return nowMs - _beganMs;
+        }
+
+        return _nodes.GetValueOrDefault(node) is { Beat: not null } seen ? nowMs - seen.AliveSinceMs : 0;
+    }
 
     /// <summary>The nodes that are heard directly.</summary>
     public IReadOnlyList<LiveNode> LiveAt(long nowMs) =>
@@ -137,8 +149,12 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         }
 
         Seen? seen = _nodes.GetValueOrDefault(node);
-        long limitMs = seen is null ? options.UnheardMs
-            : seen.Beat is { IsPausing: true } ? options.PausingMs : options.SilenceMs;
+        long limitMs = seen switch
+        {
+            null => options.UnheardMs,
+            { Beat.IsPausing: true } => options.PausingMs,
+            _ => options.SilenceMs,
+        };
 
         // A voter confirms the silence only if it has listened for longer than one heartbeat takes.
         return nowMs - Math.Max(HeardMs(node), steadyMs) >= limitMs &&

@@ -16,7 +16,7 @@ internal readonly record struct RaftLeadership(EndPoint? Leader, bool IsSelf);
 /// <summary>
 /// This process's voter in the replicated metadata log. Commands are proposed on the leader, made durable on
 /// a majority, and applied to every voter's machine in the same order. DotNext supplies Raft, its log and its
-/// protocol; docs/internals/RAFT.md describes the workarounds. There are one or three voters. Any thread.
+/// protocol; docs/internals/raft.md describes the workarounds. There are one or three voters. Any thread.
 /// </summary>
 internal sealed partial class RaftLog : IAsyncDisposable
 {
@@ -211,9 +211,19 @@ internal sealed partial class RaftLog : IAsyncDisposable
             Volatile.Write(ref _ownTerm, ((IPersistentState)_wal).Term);
         }
 
-        _followed = isSelf ? null : leader is not null ? new Followed(leader.EndPoint, LostAt: null)
-            : _followed is { LostAt: null } last ? last with { LostAt = _options.Time.GetTimestamp() }
-            : _followed;
+        if (isSelf)
+        {
+            _followed = null;
+        }
+        else if (leader is not null)
+        {
+            _followed = new Followed(leader.EndPoint, LostAt: null);
+        }
+        else if (_followed is { LostAt: null } last)
+        {
+            _followed = last with { LostAt = _options.Time.GetTimestamp() };
+        }
+
         _ = _leaderships.Writer.TryWrite(new RaftLeadership(leader?.EndPoint, isSelf));
     }
 
@@ -280,9 +290,11 @@ internal sealed partial class RaftLog : IAsyncDisposable
     // which each caller reports differently.
     private RaftException? Explain(Exception? failure)
     {
-        Exception? cause = failure is IntegrityException or System.Diagnostics.UnreachableException ? failure
-            : Volatile.Read(ref _isDisposed) == 0 ? _wal.Failure : null;
-        if (cause is not null)
+        if (failure is IntegrityException or System.Diagnostics.UnreachableException)
+        {
+            Fail(failure);
+        }
+        else if (Volatile.Read(ref _isDisposed) == 0 && _wal.Failure is { } cause)
         {
             Fail(cause);
         }

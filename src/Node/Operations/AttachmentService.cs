@@ -85,7 +85,7 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
         VolumeRecord record = VolumeIn(observed.State, volume).Filled();
         NodeRecord to = DataNodeIn(observed.State, request.Node);
         AttachmentRecord from = record.Attachment ?? throw new CommandException(ExitCode.Busy,
-            $"volume {volume} is not attached; use: qublk volume attach {volume} --node {to.Name}");
+            $"volume {volume} is not attached", $"use: qublk volume attach {volume} --node {to.Name}");
         if (from.Node == to.Id)
         {
             return observed.ViewOf(record);
@@ -124,8 +124,8 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
         if (record.IsStandbyNode(to.Id) && At(request.Nbd, peerRequest) != peerRequest)
         {
             throw new CommandException(ExitCode.Busy,
-                $"volume {volume} is shared with node {to.Name} at another NBD address; to change that, " +
-                $"first use: qublk volume unshare {volume} {to.Name}");
+                $"volume {volume} is shared with node {to.Name} at another NBD address",
+                $"to change that, first use: qublk volume unshare {volume} {to.Name}");
         }
 
         await cluster.NeedLevelAsync(state, ClusterRules.SteeringLevel, cancellationToken);
@@ -177,38 +177,70 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
                 one.Id == node.Id, QueryTimeout.Long, cancellationToken);
         try
         {
-            await (observed.ReportOf(node.Id) is null
-                ? throw new CommandException(ExitCode.TimedOut, $"node {node.Name} does not answer")
-                : cluster.Node.Agents.Of(node).DetachAsync(
-                    new PeerDetachRequest(volume, isForced) { IsUnshare = true }, cancellationToken));
+            if (observed.ReportOf(node.Id) is null)
+            {
+                throw new CommandException(ExitCode.TimedOut, $"node {node.Name} does not answer");
+            }
+
+            await cluster.Node.Agents.Of(node).DetachAsync(
+                new PeerDetachRequest(volume, isForced) { IsUnshare = true }, cancellationToken);
         }
         catch (CommandException silent) when (silent.Code == ExitCode.TimedOut)
         {
             if (!isForced)
             {
                 throw new CommandException(ExitCode.TimedOut,
-                    $"{silent.Message}; if nothing there uses the volume any more: " +
-                    $"qublk volume unshare {volume} {node.Name} --force");
+                    silent.Message,
+                    $"if nothing there uses the volume any more: qublk volume unshare {volume} {node.Name} " +
+                    "--force");
             }
         }
     }
 
-    private static string? ProblemOfNewSharing(
-        ObservedCluster observed, VolumeRecord volume, NodeRecord to) =>
-        volume.AttachmentOn(to.Id) is not null ? null
-        : ProblemOfHost(observed, to) is { } problem ? problem
-        : observed.AttachmentOf(volume) is null
-        ? $"volume {volume.Name} is not served where it is attached; see 'qublk volume explain {volume.Name}'"
-        : null;
+    private static string? ProblemOfNewSharing(ObservedCluster observed, VolumeRecord volume, NodeRecord to)
+    {
+        if (volume.AttachmentOn(to.Id) is not null)
+        {
+            return null;
+        }
+
+        if (ProblemOfHost(observed, to) is { } problem)
+        {
+            return problem;
+        }
+
+        if (observed.AttachmentOf(volume) is null)
+        {
+            return $"volume {volume.Name} is not served where it is attached; " +
+                $"see 'qublk volume explain {volume.Name}'";
+        }
+
+        return null;
+    }
 
     private static string? ProblemOfHost(ObservedCluster observed, NodeRecord node) =>
         ClusterRules.ProblemOfStanding(node) ?? (observed.ReportOf(node.Id) is null
             ? $"node {node.Name} does not answer; see 'qublk node list'" : null);
 
-    private static PeerAttachRequest At(string? nbd, PeerAttachRequest peerRequest) =>
-        nbd is null ? peerRequest
-        : peerRequest.SecureNbd is { } secure ? peerRequest with { SecureNbd = secure with { Address = nbd } }
-        : peerRequest.Nbd is not null ? peerRequest with { Nbd = nbd }
-        : throw new CommandException(ExitCode.Usage,
-            $"volume {peerRequest.Volume} has no NBD export, so it gets none on the second node; omit --nbd");
+    private static PeerAttachRequest At(string? nbd, PeerAttachRequest peerRequest)
+    {
+        if (nbd is null)
+        {
+            return peerRequest;
+        }
+
+        if (peerRequest.SecureNbd is { } secure)
+        {
+            return peerRequest with { SecureNbd = secure with { Address = nbd } };
+        }
+
+        if (peerRequest.Nbd is not null)
+        {
+            return peerRequest with { Nbd = nbd };
+        }
+
+        throw new CommandException(ExitCode.Usage,
+            $"volume {peerRequest.Volume} has no NBD export, so it gets none on the second node",
+            "omit --nbd");
+    }
 }

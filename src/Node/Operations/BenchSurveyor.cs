@@ -50,13 +50,13 @@ internal sealed class BenchSurveyor(ClusterAccess cluster, TimeProvider time)
         VolumeRecord volume = ClusterAccess.VolumeIn(observed.State, name);
         if (DrillVolume.Is(volume))
         {
-            throw new CommandException(ExitCode.Busy, $"volume {name} belongs to a drill; choose another");
+            throw new CommandException(ExitCode.Busy, $"volume {name} belongs to a drill", "choose another");
         }
 
         SurveyedReplica[] replicas = await Task.WhenAll(volume.Replicas.Select(
-            replica => observed.State.Node(replica.Node) is { } node
-                ? SurveyAsync(node, new ReplicaName(volume.Id, replica.Id), cancellationToken)
-                : Task.FromResult(new SurveyedReplica($"{replica.Node}") { Problem = "it was removed" })));
+            async replica => observed.State.Node(replica.Node) is { } node
+                ? await SurveyAsync(node, new ReplicaName(volume.Id, replica.Id), cancellationToken)
+                : new SurveyedReplica($"{replica.Node}") { Problem = "it was removed" }));
         RunningNode own = cluster.Node;
         string folder = own.Services.Replicas.DiskOf(
             new ReplicaName(volume.Id, VolumePlaces.LocalOf(volume, own.Services)?.Id ?? 0)).Folder;

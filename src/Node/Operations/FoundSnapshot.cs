@@ -40,11 +40,13 @@ internal sealed record FoundSnapshot(
             Consistency = Record.IsFrozen ? SnapshotConsistency.Frozen : SnapshotConsistency.Crash,
             IsScheduled = Record.IsScheduled, Group = Record.Group, Copies = copies,
             Digest = Record.Digest is "" ? null : Record.Digest,
-            State = copies.Length == 0 ? SnapshotState.Lost
-                : Record.IsSafe(state, Volume) && !Record.Copies.Any(IsDamagedAt)
-                ? SnapshotState.Safe : SnapshotState.AtRisk,
+            State = copies.Length == 0 ? SnapshotState.Lost : SafetyIn(state),
         };
     }
+
+    private SnapshotState SafetyIn(ClusterState state) =>
+        Record.IsSafe(state, Volume) && !Record.Copies.Any(IsDamagedAt)
+            ? SnapshotState.Safe : SnapshotState.AtRisk;
 
     /// <summary>A node that answers knows more than the metadata.</summary>
     public bool IsDamagedAt(CopyPlace place) =>
@@ -57,8 +59,8 @@ internal sealed record FoundSnapshot(
         if (Record.Copies.Count > 0 && Record.Copies.All(IsDamagedAt))
         {
             throw new CommandException(ExitCode.BadImage,
-                $"nothing was changed: every copy of snapshot {Title} is damaged; use another snapshot, " +
-                $"or try to repair it: qublk volume scrub {Volume.Name}");
+                $"nothing was changed: every copy of snapshot {Title} is damaged",
+                $"use another snapshot, or try to repair it: qublk volume scrub {Volume.Name}");
         }
     }
 
@@ -76,7 +78,8 @@ internal sealed record FoundSnapshot(
     public RestoreRecord NewRestore() => IsRecorded ? new(HexIds.NextText(), Key, Title)
         : throw new CommandException(ExitCode.Busy,
             $"nothing was changed: snapshot {Title} is not recorded in the metadata yet. Its node records " +
-            "it when all nodes are upgraded; see 'qublk upgrade plan'")
+            "it when all nodes are upgraded",
+            "see 'qublk upgrade plan'")
         {
             Reason = Reasons.OldProgram,
         };

@@ -35,7 +35,8 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         else if (!record.ImageDamage().Any() && !record.Snapshots.Any(record.IsDamaged))
         {
             throw new CommandException(ExitCode.Busy,
-                $"volume {volume} is not attached; attach it before a scrub: qublk volume attach {volume}");
+                $"volume {volume} is not attached",
+                $"attach it before a scrub: qublk volume attach {volume}");
         }
 
         return await BeginAsync(
@@ -63,8 +64,8 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
             DropsSnapshots = request.DropSnapshots, Remaining = left,
         };
         RefuseQuorum(left > 0 ? left : throw new CommandException(ExitCode.Usage,
-            $"replica {replica} is the only replica of volume {volume}; to move it to another node: " +
-            $"qublk volume replace-replica {volume} {replica}"), request);
+            $"replica {replica} is the only replica of volume {volume}",
+            $"to move it to another node: qublk volume replace-replica {volume} {replica}"), request);
         await GuardSnapshotsAsync(record, replica, request, cancellationToken);
         JobView job = await BeginAsync(
             record, $"removal of replica {replica}", step, cancellationToken, request.AcceptDamage);
@@ -200,17 +201,27 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
     // The cluster must not undo an operator's change of the number. It does nothing while the job runs.
     private async Task<JobView> EndGoalAsync(VolumeRecord volume, JobView job)
     {
-        await (volume.Policies.Goal is null ? Task.CompletedTask
-            : cluster.ChangePoliciesAsync(
-                volume, now => now.Policies with { Goal = null }, CancellationToken.None));
+        if (volume.Policies.Goal is not null)
+        {
+            await cluster.ChangePoliciesAsync(
+                volume, now => now.Policies with { Goal = null }, CancellationToken.None);
+        }
+
         return job;
     }
 
     private Task GuardSnapshotsAsync(
-        VolumeRecord volume, uint replica, ReplicaRequest request, CancellationToken cancellationToken) =>
-        request.DropSnapshots ? Task.CompletedTask : SnapshotInventory.GuardAsync(
+        VolumeRecord volume, uint replica, ReplicaRequest request, CancellationToken cancellationToken)
+    {
+        if (request.DropSnapshots)
+        {
+            return Task.CompletedTask;
+        }
+
+        return SnapshotInventory.GuardAsync(
             cluster, ReplicaIn(volume, replica).Node, new ReplicaName(volume.Id, replica).Equals,
             cancellationToken);
+    }
 
     // Waits for a running job that does the same work, or else for a new one.
     private async Task CompleteAsync(JobRecord wanted, Func<JobRecord, bool> doesTheSame)

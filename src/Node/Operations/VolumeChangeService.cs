@@ -58,7 +58,7 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
         {
             throw new CommandException(
                 ExitCode.NotFound,
-                $"nothing was changed: no disk has the class {named}; see 'qublk disk list'");
+                $"nothing was changed: no disk has the class {named}", "see 'qublk disk list'");
         }
 
         await cluster.ChangePoliciesAsync(
@@ -115,8 +115,8 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
             plan.Volume.Configuration)
         {
             throw new CommandException(ExitCode.Busy,
-                $"nothing was changed: the replicas of volume {volume} have changed meanwhile; see " +
-                $"'qublk volume explain {volume}'");
+                $"nothing was changed: the replicas of volume {volume} have changed meanwhile",
+                $"see 'qublk volume explain {volume}'");
         }
 
         // From here on, an operator who stops waiting must not leave the volume half way.
@@ -125,11 +125,17 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
     }
 
     // The writer's own changes of the group take a moment, and are no reason to refuse an operator.
-    private Task<VolumeRecord> RegroupedAsync(VolumeRecord volume) =>
-        volume is not { Wanted: not null, Attachment: not null, IsChanging: true } ? Task.FromResult(volume)
-        : Polling.AskAsync(
-            () => NewestOf(volume, cluster.Metadata.State), static now =>
-                now.IsChanging, JobWork.GoneAfter, time);
+    private Task<VolumeRecord> RegroupedAsync(VolumeRecord volume)
+    {
+        if (volume is not { Wanted: not null, Attachment: not null, IsChanging: true })
+        {
+            return Task.FromResult(volume);
+        }
+
+        return Polling.AskAsync(
+            () => NewestOf(volume, cluster.Metadata.State), static now => now.IsChanging,
+            JobWork.GoneAfter, time);
+    }
 
     // Returns the command that records the new size; null if the volume has that size.
     private async Task<ClusterCommand?> PrepareGrowthAsync(
@@ -152,8 +158,8 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
         if (now.Next is not null)
         {
             throw new CommandException(ExitCode.Busy,
-                $"the replicas of volume {volume.Name} are being changed; resize it when that has ended: " +
-                $"see 'qublk volume explain {volume.Name}'");
+                $"the replicas of volume {volume.Name} are being changed",
+                $"resize it when that has ended: see 'qublk volume explain {volume.Name}'");
         }
 
         await MakeRoomAsync(volume, sizeBytes, cancellationToken);
@@ -244,7 +250,10 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
         }
         finally
         {
-            await (isDetached ? target.ReleaseAsync() : Task.CompletedTask);
+            if (isDetached)
+            {
+                await target.ReleaseAsync();
+            }
         }
     }
 

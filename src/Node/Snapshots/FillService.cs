@@ -50,7 +50,8 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
             if (record.Epoch != 0 || record.Restore is not null)
             {
                 throw new CommandException(ExitCode.Busy,
-                    $"volume {volume} was attached before, so it may not be empty; delete it and start anew");
+                    $"volume {volume} was attached before, so it may not be empty",
+                    "delete it and start anew");
             }
 
             NodeVolumes volumes = _cluster.Node.Volumes;
@@ -205,8 +206,8 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         {
             lock (_lock)
             {
-                Refuse(_isClosed ? "its filling is ending"
-                    : _writes == MaxWrites ? $"{MaxWrites} writes are in flight" : null);
+                Refuse(_isClosed ? "its filling is ending" : null);
+                Refuse(_writes == MaxWrites ? $"{MaxWrites} writes are in flight" : null);
                 _writes++;
             }
         }

@@ -71,10 +71,15 @@ internal sealed class SnapshotCoordinator(
             for (int attempt = 1; !await TryCutAsync(isLast: attempt == MostAttempts); attempt++)
             {
                 await DiscardAsync();
-                await (attempt < MostAttempts ? Task.Delay(s_pause, time, cancellationToken)
-                    : throw new CommandException(ExitCode.Busy,
+                if (attempt >= MostAttempts)
+                {
+                    throw new CommandException(ExitCode.Busy,
                         "no snapshot was taken: the volumes could not be cut within the 200 ms for which " +
-                        "their writes may wait; try again when their nodes are less busy"));
+                        "their writes may wait",
+                        "try again when their nodes are less busy");
+                }
+
+                await Task.Delay(s_pause, time, cancellationToken);
             }
         });
         await NarrowAsync(Cuts);
@@ -144,7 +149,8 @@ internal sealed class SnapshotCoordinator(
         {
             throw new CommandException(ExitCode.Failure,
                 "no snapshot was taken: a filesystem was thawed before the cut was made, as it is 10 s " +
-                "after its freeze began; try again");
+                "after its freeze began",
+                "try again");
         }
     }
 
@@ -153,11 +159,17 @@ internal sealed class SnapshotCoordinator(
     {
         bool holds = members is not [{ Sources: [_] }];
         var points = new StreamPoint?[members.Count];
-        Task<bool[]> ReleaseAsync() => EachAsync((member, index) => holds && points[index] is { } point
-            ? nodes.AskAsync(
+        Task<bool[]> ReleaseAsync() => EachAsync((member, index) =>
+        {
+            if (!holds || points[index] is not { } point)
+            {
+                return Task.FromResult(true);
+            }
+
+            return nodes.AskAsync(
                 member.Writer, SnapshotRpcs.Release, new PeerPointRequest(member.Volume, point),
-                CancellationToken.None)
-            : Task.FromResult(true));
+                CancellationToken.None);
+        });
         Task<SourceCut>[][] asked;
         try
         {
@@ -249,8 +261,9 @@ internal sealed class SnapshotCoordinator(
         {
             Damage[member.Volume.Id] = [new(Replica: null, "a snapshot found that its replicas differ")];
             throw new CommandException(ExitCode.BadImage,
-                $"no snapshot was taken: the replicas of volume {member.Volume.Name} differ, and none " +
-                $"has a majority; compare them: qublk volume scrub {member.Volume.Name}");
+                $"no snapshot was taken: the replicas of volume {member.Volume.Name} differ, and none has " +
+                "a majority",
+                $"compare them: qublk volume scrub {member.Volume.Name}");
         }
 
         if (equal.Length < digests.Length)

@@ -70,20 +70,22 @@ internal sealed class StandbyCreation(
     {
         null or { Filling: StandbyRules.Filling } => new Member(name, source, null, null),
         { Role: SiteRole.Standby } => throw new CommandException(
-            ExitCode.Busy, $"standby {name} already exists; see 'qublk standby list'")
+            ExitCode.Busy, $"standby {name} already exists", "see 'qublk standby list'")
         {
             Reason = Reasons.Exists,
         },
         var volume when CommonOf(volume, source) is { } common => volume.Attachment is { IsTemporary: false }
             ? throw new CommandException(ExitCode.Busy,
-                $"volume {name} is attached; stop its users, and detach it first: qublk volume detach {name}")
+                $"volume {name} is attached",
+                $"stop its users, and detach it first: qublk volume detach {name}")
             {
                 Reason = Reasons.Attached,
             }
             : new Member(name, source, volume, common),
         _ => throw new CommandException(ExitCode.Busy,
             $"volume {name} already exists, and has no point in common with volume {source.Name} of the " +
-            $"source cluster; give the standby another name, and add --source {source.Name}")
+            "source cluster",
+            $"give the standby another name, and add --source {source.Name}")
         {
             Reason = Reasons.Exists,
         },
@@ -113,8 +115,11 @@ internal sealed class StandbyCreation(
     private async Task<VolumeRecord> CreateAsync(Member member)
     {
         // What an interrupted creation or deletion has left.
-        await (State.Volume(member.Name) is { Filling: StandbyRules.Filling } left
-            ? operations.Volumes.DeleteVolumeAsync(left, CancellationToken.None) : Task.CompletedTask);
+        if (State.Volume(member.Name) is { Filling: StandbyRules.Filling } left)
+        {
+            await operations.Volumes.DeleteVolumeAsync(left, CancellationToken.None);
+        }
+
         SourceView source = member.Source;
         VolumeView view = await operations.Volumes.CreateVolumeAsync(
             RequestRules.Checked(new VolumeRequest
@@ -161,11 +166,17 @@ internal sealed class StandbyCreation(
         }
 
         return kept.All(one => one.State == SnapshotState.Safe) ? name : throw new CommandException(
-            ExitCode.Busy, $"{stays} too few replicas have room for snapshot {name}; make room, and repeat");
+            ExitCode.Busy,
+            $"{stays} too few replicas have room for snapshot {name}", "make room, and repeat");
     }
 
-    private Task SetDemotedAsync(string[] volumes, bool isDemoted) => volumes.Length == 0 ? Task.CompletedTask
-        : _cluster.ExecuteAsync(new DemoteVolumes(volumes, isDemoted), CancellationToken.None);
+    private async Task SetDemotedAsync(string[] volumes, bool isDemoted)
+    {
+        if (volumes.Length > 0)
+        {
+            _ = await _cluster.ExecuteAsync(new DemoteVolumes(volumes, isDemoted), CancellationToken.None);
+        }
+    }
 
     /// <param name="Old">The volume that is to follow; null for a new one.</param>
     private sealed record Member(string Name, SourceView Source, VolumeRecord? Old, CommonPoint? Common);

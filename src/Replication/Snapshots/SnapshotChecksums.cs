@@ -6,8 +6,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Replication.Snapshots;
 
 /// <summary>
-/// The checksums of a kept snapshot, in a sparse file beside its versions (docs/DISK_FORMAT.md, "Snapshots").
-/// All calls block.
+/// The checksums of a kept snapshot, in a sparse file beside its versions (docs/internals/disk-format.md,
+/// "Snapshots"). All calls block.
 /// </summary>
 internal static class SnapshotChecksums
 {
@@ -28,7 +28,12 @@ internal static class SnapshotChecksums
         }
 
         int result = sums.WriteAt(made, LengthOf(offsetBytes));
-        return result == made.Length ? 0 : result < 0 ? result : -Errno.ENOSPC;
+        if (result == made.Length)
+        {
+            return 0;
+        }
+
+        return result < 0 ? result : -Errno.ENOSPC;
     }
 
     /// <summary>The stored checksums, without the pages of 4 KiB that have only those of zeros.</summary>

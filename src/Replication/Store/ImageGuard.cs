@@ -27,8 +27,8 @@ internal interface IStampedImage
 }
 
 /// <summary>
-/// Decides whether an image is the one that its metadata describes (docs/DISK_FORMAT.md). It allocates only
-/// when it finds a fault.
+/// Decides whether an image is the one that its metadata describes (docs/internals/disk-format.md). It
+/// allocates only when it finds a fault.
 /// </summary>
 internal sealed class ImageGuard
 {
@@ -179,6 +179,6 @@ internal sealed class ImageGuard
     private bool IsSampleGone() =>
         _image.IsZeros(_sample.OffsetBytes) == true && _image.IsHole(_sample.Region);
 
-    private ReplicaStoreException Refusal(string problem) =>
-        new(ReplicaStoreError.WrongImage, $"{_image.Path} {problem}; {StoreFiles.Replace(_image.Path)}");
+    private ReplicaStoreException Refusal(string problem) => ReplicaStoreException.NeedsFormat(
+        ReplicaStoreError.WrongImage, $"{_image.Path} {problem}", StoreFiles.Replace(_image.Path));
 }

@@ -64,7 +64,7 @@ internal sealed class ReportVerifier(IReadOnlyList<string>? trusted)
         }
 
         throw new CommandException(ExitCode.Usage,
-            $"--authority: {file} has no certificate; give authority.pem from a node's data directory");
+            $"--authority: {file} has no certificate", "give authority.pem from a node's data directory");
     }
 
     private static byte[] Read(string directory, string name)
@@ -75,7 +75,13 @@ internal sealed class ReportVerifier(IReadOnlyList<string>? trusted)
 
     private static CommandException Wrong(string problem) => new(ExitCode.BadImage, problem);
 
-    private static void Need(bool holds, string problem) => _ = holds ? holds : throw Wrong(problem);
+    private static void Need(bool holds, string problem)
+    {
+        if (!holds)
+        {
+            throw Wrong(problem);
+        }
+    }
 
     private static void CheckFiles(string directory, DrillReport report)
     {
@@ -102,7 +108,8 @@ internal sealed class ReportVerifier(IReadOnlyList<string>? trusted)
         if (head is null)
         {
             throw new CommandException(ExitCode.NotFound,
-                $"{log.Root} has no report and no audit log; to get one: qublk drill report --to DIRECTORY");
+                $"{log.Root} has no report and no audit log",
+                "to get one: qublk drill report --to DIRECTORY");
         }
 
         IEnumerable<AuditRecord> records = log.Lines.Select(AuditChain.Read).OfType<AuditRecord>();
