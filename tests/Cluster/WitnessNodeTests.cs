@@ -158,6 +158,7 @@ public sealed class WitnessNodeTests
             await disk.CutPowerAsync();
             await disk.PowerOnAsync();
             string last = host.ReadLog().Split('\n')[^2];
+            await host.StartAsync();
             Outcome found = await host.AskAsync("doctor", "--data", host.Data, "--after-power-cut", last);
             Assert.True(found.Code == code && found.Text.Contains(words), found.Text);
         });

@@ -40,6 +40,9 @@ internal sealed record NodeIdentity
 /// </summary>
 internal sealed class NodeDirectory : IDisposable
 {
+    /// <summary>What 'doctor --power-cut' leaves here, perhaps before the node has joined.</summary>
+    public const string PowerCutFile = "qublk-power-cut";
+
     private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
     private const UnixFileMode PrivateDirectory = Private | UnixFileMode.UserExecute;
     private const UnixFileMode Public = Private | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
@@ -258,7 +261,7 @@ internal sealed class NodeDirectory : IDisposable
         string[] ours =
         [
             "lock", "lost+found", .. Own(AuthorityPath), .. Own(KeyPath), .. Own(IdentityPath),
-            .. Own(DiskPath), .. Own(BeginningPath),
+            .. Own(DiskPath), .. Own(BeginningPath), PowerCutFile,
         ];
         foreach (string entry in Directory.EnumerateFileSystemEntries(Root))
         {
