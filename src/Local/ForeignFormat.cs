@@ -45,81 +45,31 @@ internal sealed record ForeignFormat(string Description, Func<string, string, st
     }
 
     // A vhd image of fixed size has only its footer.
-    private static ForeignFormat? DiskOf(string head, string tail)
+    private static ForeignFormat? DiskOf(string head, string tail) => head switch
     {
-        if (Has(head, "QFI\u00FB\0\0\0\u0001"))
-        {
-            return Disk("qcow");
-        }
-
-        if (Has(head, "QFI\u00FB"))
-        {
-            return Disk("qcow2");
-        }
-
-        if (Has(head, "QED\0"))
-        {
-            return Disk("qed");
-        }
-
-        if (Has(head, "KDMV") || IsVmdkDescriptor(head))
-        {
-            return Disk("vmdk");
-        }
-
-        if (Has(head, "\u007F\u0010\u00DA\u00BE", at: 64))
-        {
-            return Disk("vdi");
-        }
-
-        if (Has(head, "vhdxfile"))
-        {
-            return Disk("vhdx");
-        }
-
-        if (Has(head, "conectix") || Has(tail, "conectix"))
-        {
-            return Disk("vhd", driver: "vpc");
-        }
-
-        return Has(head, "WithoutFreeSpace") || Has(head, "WithouFreSpacExt") ? Disk("parallels") : null;
-    }
+        _ when Has(head, "QFI\u00FB\0\0\0\u0001") => Disk("qcow"),
+        _ when Has(head, "QFI\u00FB") => Disk("qcow2"),
+        _ when Has(head, "QED\0") => Disk("qed"),
+        _ when Has(head, "KDMV") || IsVmdkDescriptor(head) => Disk("vmdk"),
+        _ when Has(head, "\u007F\u0010\u00DA\u00BE", at: 64) => Disk("vdi"),
+        _ when Has(head, "vhdxfile") => Disk("vhdx"),
+        _ when Has(head, "conectix") || Has(tail, "conectix") => Disk("vhd", driver: "vpc"),
+        _ when Has(head, "WithoutFreeSpace") || Has(head, "WithouFreSpacExt") => Disk("parallels"),
+        _ => null,
+    };
 
     // pzstd begins with a frame that readers skip.
-    private static ForeignFormat? PackingOf(string head)
+    private static ForeignFormat? PackingOf(string head) => head switch
     {
-        if (head is ['\u001F', '\u008B', '\u0008', < '\u0020', ..])
-        {
-            return Compressed("gzip");
-        }
-
-        if (Has(head, "\u00FD7zXZ\0"))
-        {
-            return Compressed("xz");
-        }
-
-        if (Has(head, "(\u00B5/\u00FD") || Has(head, "P*M\u0018"))
-        {
-            return Compressed("zstd");
-        }
-
-        if (Has(head, "BZh") && Has(head, "1AY&SY", at: 4))
-        {
-            return Compressed("bzip2");
-        }
-
-        if (Has(head, "\u0004\"M\u0018"))
-        {
-            return Compressed("lz4");
-        }
-
-        if (Has(head, "PK\u0003\u0004"))
-        {
-            return Archive("zip", "unzip -n");
-        }
-
-        return Has(head, "ustar", at: 257) ? Archive("tar", "tar -xvkf") : null;
-    }
+        ['\u001F', '\u008B', '\u0008', < '\u0020', ..] => Compressed("gzip"),
+        _ when Has(head, "\u00FD7zXZ\0") => Compressed("xz"),
+        _ when Has(head, "(\u00B5/\u00FD") || Has(head, "P*M\u0018") => Compressed("zstd"),
+        _ when Has(head, "BZh") && Has(head, "1AY&SY", at: 4) => Compressed("bzip2"),
+        _ when Has(head, "\u0004\"M\u0018") => Compressed("lz4"),
+        _ when Has(head, "PK\u0003\u0004") => Archive("zip", "unzip -n"),
+        _ when Has(head, "ustar", at: 257) => Archive("tar", "tar -xvkf"),
+        _ => null,
+    };
 
     // A text that names the files with the data. People edit it, so its first line may be anything.
     private static bool IsVmdkDescriptor(string head)

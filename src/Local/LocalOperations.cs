@@ -164,8 +164,8 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         return state.Options.Target != LocalTargetKind.Memory
             ? state.Options
             : throw new CommandException(ExitCode.Failure,
-                $"device {deviceId} served memory of a process that is gone",
-                $"its data is lost. Remove it with 'qublk local detach {deviceId}'");
+                $"device {deviceId} served memory of a process that is gone; its data is lost",
+                $"remove it with 'qublk local detach {deviceId}'");
     }
 
     /// <summary>Devices of ours that wait for a server.</summary>

@@ -59,7 +59,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         VolumeSpec spec = wanted;
         if (image is BackupImage { Manifest.Settings: [_, ..] settings } && !source.SkipsSettings)
         {
-            Remark($"the settings that the backup has kept are the defaults (not with --no-settings): " +
+            Remark("the volume gets the backup's settings, unless an option says otherwise: " +
                 string.Join(", ", settings));
             spec = BackedUpSettings.Under(wanted, settings);
         }

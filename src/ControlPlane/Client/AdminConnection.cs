@@ -263,7 +263,7 @@ internal sealed class AdminConnection : IDisposable
         new(ExitCode.Failure, $"the daemon at {_link.Place} disconnected ({why})", "see 'qublk status'");
 
     private CommandException Lost(string why) => new(ExitCode.Failure,
-        $"the daemon at {_link.Place} disconnected without a reply ({why})",
+        $"the daemon at {_link.Place} disconnected without a reply ({why}); " +
         "the request may have been carried out, see 'qublk status'");
 
     private CommandException Stranger(string why) => new(ExitCode.Failure,

@@ -95,7 +95,11 @@ internal sealed partial class RaftLog
 
                 if (!isDone)
                 {
-                    await (prepare?.Invoke() ?? Task.CompletedTask);
+                    if (prepare is not null)
+                    {
+                        await prepare();
+                    }
+
                     await AddAsync(to, cancellationToken);
                 }
             },

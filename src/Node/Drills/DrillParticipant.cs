@@ -217,12 +217,12 @@ internal sealed class DrillParticipant(DrillContext services)
                 ? new NodeObservation { Problem = problem } : await asked;
         }
 
-        FaultState? HeldFault() => look.Order.Scenario.IsHeldByAgent ? observation.Fault : own;
+        FaultState? held = look.Order.Scenario.IsHeldByAgent ? observation.Fault : own;
         return observation with
         {
             BootId = BootClock.BootId, Nonce = Node.Services.Nonce,
             Problem = observation.Problem ?? AuditProblem,
-            Fault = look.Order.Roles.Holder == services.Self ? HeldFault() : null,
+            Fault = look.Order.Roles.Holder == services.Self ? held : null,
         };
     }
 

@@ -121,7 +121,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
                },
         ];
         string result = moves.Count == 0 ? "no move would fill the nodes more evenly"
-            : $"{moves.Count} replicas have moved";
+            : $"moved {Phrase.Count(moves.Count, "replica")}";
         return await jobs.BeginAsync(
             new JobRecord("nodes", Title, steps) { Result = result }, cancellationToken);
     }

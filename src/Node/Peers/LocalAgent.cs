@@ -7,7 +7,6 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Ublk;
 using Ublk.Node.Disks;
 using Ublk.Node.Volumes;
-using Ublk.Node.Volumes.Devices;
 using Ublk.Replication.Snapshots;
 using Ublk.Wire.Ids;
 
@@ -141,9 +140,8 @@ internal sealed class LocalAgent : INodeAgent
         catch (UblkException busy) when (busy.Error == UblkError.Busy)
         {
             // The frontend's exception has no member for its advice.
-            const string Warning = ": its users then get I/O errors";
             throw CommandException.FromMessage(
-                ExitCode.Busy, busy.Message + Warning, IVolumeDevice.InUseAdvice + Warning);
+                ExitCode.Busy, $"{busy.Message}: its users then get I/O errors", advice: null);
         }
     }
 

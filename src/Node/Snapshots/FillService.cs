@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Runtime.ExceptionServices;
 using System.Runtime.InteropServices;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
@@ -206,8 +205,12 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         {
             lock (_lock)
             {
-                Refuse(_isClosed ? "its filling is ending" : null);
-                Refuse(_writes == MaxWrites ? $"{MaxWrites} writes are in flight" : null);
+                RequireNoFailure();
+                if (_isClosed || _writes == MaxWrites)
+                {
+                    throw Refusal(_isClosed ? "its filling is ending" : $"{MaxWrites} writes are in flight");
+                }
+
                 _writes++;
             }
         }
@@ -225,25 +228,34 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         {
             lock (_lock)
             {
-                Refuse(_writes > 0 ? "a write is still in flight" : null);
+                RequireNoFailure();
+                if (_writes > 0)
+                {
+                    throw Refusal("a write is still in flight");
+                }
+
                 _isClosed = true;
             }
         }
 
-        private void Refuse(string? why)
+        private void RequireNoFailure()
         {
             // Writes overtake each other, so any of them may be the one whose answer the user sees.
             if (_failure is CommandException cause)
             {
-                ExceptionDispatchInfo.Throw(cause);
+                throw new CommandException(cause.Code, cause.Message, $"create volume {volume.Name} anew")
+                {
+                    Reason = cause.Reason,
+                };
             }
 
-            string? reason =
-                _failure is null ? why : "an earlier write has failed, so it must be created anew";
-            if (reason is not null)
+            if (_failure is not null)
             {
-                throw new CommandException(ExitCode.Busy, $"volume {volume.Name} refuses this: {reason}");
+                throw Refusal("an earlier write has failed, so it must be created anew");
             }
         }
+
+        private CommandException Refusal(string why) =>
+            new(ExitCode.Busy, $"volume {volume.Name} refuses this: {why}");
     }
 }

@@ -2,11 +2,8 @@ using System.Text.Json;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
-using Ublk.Frontend.Ublk;
 using Ublk.Node.Peers;
-using Ublk.Node.Volumes.Devices;
 using Ublk.Tests.Unit.Client;
-using Ublk.Tests.Unit.Ublk;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Admin;
@@ -41,31 +38,19 @@ public sealed class AdviceTests
 
     // Older releases send no advice, and they read the advice of this one as an unknown member.
     [Theory]
-    [InlineData("")]
-    [InlineData(""","unknown":"then try again" """)]
-    [InlineData(""","advice":"something else" """)]
-    [InlineData(""","advice":"" """)]
-    public async Task WithoutMatchingAdviceTheWholeMessageIsTheProblem(string member)
+    [InlineData("", "it is in use")]
+    [InlineData(""","unknown":"then try again" """, "it is in use")]
+    [InlineData(""","advice":"something else" """, Whole)]
+    [InlineData(""","advice":"" """, Whole)]
+    public async Task WithoutMatchingAdviceTheMessageStaysWhole(string member, string problem)
     {
         string json = $$"""{"title":"Conflict","status":409,"exitCode":6,"detail":"{{Whole}}"{{member}} }""";
         await using var daemon = new ScriptedDaemon(
             $"HTTP/1.1 409 Conflict\r\nContent-Type: {AdminMedia.ProblemType}\r\n\r\n{json}");
         using var client = new AdminClient(daemon.SocketPath);
-        var expected = new CommandException(ExitCode.Busy, Whole);
-        Assert.Equal(PartsOf(expected), PartsOf(await RefusalAsync(client)));
-        Assert.Equal(PartsOf(expected), PartsOf(FromPeer(json)));
-    }
-
-    [Fact]
-    public async Task TheNodeKnowsTheAdviceOfABusyUblkDevice()
-    {
-        await using DeviceBench bench = await DeviceBench.StartAsync();
-        UblkDevice device = await bench.CreateAsync();
-        bench.Driver.SetClientOpens(0, 1);
-        UblkException busy = await Assert.ThrowsAsync<UblkException>(() => device.StopAsync(force: false));
-        await device.StopAsync(force: true);
-        var error = CommandException.FromMessage(ExitCode.Busy, busy.Message, IVolumeDevice.InUseAdvice);
-        Assert.Equal("/dev/ublkb0 is in use", error.Problem);
+        Assert.All(
+            [await RefusalAsync(client), FromPeer(json)],
+            error => Assert.Equal((Whole, problem), (error.Message, error.Problem)));
     }
 
     private static Task<CommandException> RefusalAsync(AdminClient client) =>

@@ -160,8 +160,10 @@ public sealed partial class TidyTests
         {
             foreach (var (idiom, node) in Idioms.In(File.ReadAllText(Repository.Full(file))))
             {
-                // A test may take a message apart to check its parts.
-                if (idiom != Idiom.SplitMessage || file.StartsWith("src/", StringComparison.Ordinal))
+                // A test may take a message apart to check its parts, and older daemons send theirs whole.
+                bool maySplit =
+                    file.StartsWith("tests/", StringComparison.Ordinal) || file == "src/Common/ExitCode.cs";
+                if (idiom != Idiom.SplitMessage || !maySplit)
                 {
                     int line = node.GetLocation().GetLineSpan().StartLinePosition.Line + 1;
                     Complain(file, line, s_remedies[idiom]);

@@ -6,9 +6,6 @@ namespace Ublk.Node.Volumes.Devices;
 /// <summary>The block device of an attached volume. It outlives the daemon. One call at a time.</summary>
 internal interface IVolumeDevice
 {
-    /// <summary>The advice with which both kinds of device refuse to stop while they are in use.</summary>
-    const string InUseAdvice = "unmount it or close its users first, or use --force";
-
     /// <summary>Whether the kernel still has a device that was recorded for the volume.</summary>
     bool Exists(int number);
 

@@ -64,7 +64,7 @@ internal sealed class NbdVolumeDevice(NbdDriver driver, VolumeServices host, str
         if (!isForced && await Task.Run(() => DeviceOpeners.Exist(_device.Path)))
         {
             throw new CommandException(ExitCode.Busy,
-                $"{_device.Path} is in use", IVolumeDevice.InUseAdvice);
+                $"{_device.Path} is in use", "unmount it or close its users first, or use --force");
         }
 
         await EndReconnectingAsync();
