@@ -1,6 +1,6 @@
 # Turns the output of "qublk WORDS --help" into a manual page. The help is the one description of its commands
 # that every release of the program can give.
-# Variables: words (as in "qublk volume create"), version, date, and reference (the path of REFERENCE.md).
+# Variables: words (as in "qublk volume create"), version, date, and reference (the path of command-line.md).
 
 function escaped(text) {
     gsub(/\\/, "\\e", text)
@@ -45,8 +45,30 @@ function table(heading,    line, inside, cell, rows) {
 
 function section(title, text) { if (text != "") printf ".SH %s\n%s", title, text }
 
-/^[A-Z][A-Za-z ]*:$/ { part = substr($0, 1, length($0) - 1); next }
+# Adds the entry of a list, once all its lines are read.
+function end_entry(    name) {
+    if (term == "") return
+    text = sentence(text)
+    if (part == "Commands") {
+        name = term
+        sub(/[, ].*/, "", name)
+        text = text "\nSee " page(words " " name) "."
+    }
+    body[part] = body[part] item(syntax(term), text)
+    term = text = ""
+}
+
+# A heading such as "Cluster commands" or "Common options" becomes a subsection.
+/^[A-Z][A-Za-z -]*:$/ {
+    end_entry()
+    part = heading = substr($0, 1, length($0) - 1)
+    if (heading ~ / commands$/) part = "Commands"
+    if (heading ~ / options$/) part = "Options"
+    if (part != heading) body[part] = body[part] ".SS " escaped(heading) "\n"
+    next
+}
 /^ *$/ { next }
+part == "Examples" { body[part] = body[part] escaped(substr($0, 3)) "\n"; next }
 
 {
     continued = $0 ~ /^   /
@@ -55,29 +77,27 @@ function section(title, text) { if (text != "") printf ".SH %s\n%s", title, text
 }
 
 part == "Description" { description = description (description == "" ? "" : " ") $0; next }
-part == "Usage" { body[part] = body[part] syntax($0) "\n"; next }
-continued { body[part] = body[part] escaped($0) "\n"; next }
+part == "Usage" {
+    body[part] = body[part] (continued || body[part] == "" ? "" : ".br\n") syntax($0) "\n"
+    next
+}
+continued { text = text (text == "" ? "" : " ") $0; next }
 
 {
+    end_entry()
     term = $0
-    text = ""
     if (match($0, /  +/)) {
         term = substr($0, 1, RSTART - 1)
-        text = sentence(substr($0, RSTART + RLENGTH))
+        text = substr($0, RSTART + RLENGTH)
     }
-    if (part == "Commands") {
-        name = $1
-        sub(/,$/, "", name)
-        text = text "\nSee " page(words " " name) "."
-    }
-    body[part] = body[part] item(syntax(term), text)
 }
 
 END {
+    end_entry()
     name = words
     gsub(/ /, "-", name)
     summary = description
-    sub(/(\. |; ).*/, "", summary)
+    sub(/(\.$|\. |; ).*/, "", summary)
     if (words == "qublk") sub(/:.*/, "", summary)
     printf ".TH \"%s\" 8 \"%s\" \"qublk %s\" \"Ublk Manual\"\n.nh\n.ad l\n", toupper(name), date, version
     section("NAME", escaped(name) " \\- " escaped(summary) "\n")
@@ -86,6 +106,7 @@ END {
     section("ARGUMENTS", body["Arguments"])
     section("COMMANDS", body["Commands"])
     section("OPTIONS", body["Options"])
+    if (body["Examples"] != "") section("EXAMPLES", ".nf\n" body["Examples"] ".fi\n")
     if (words == "qublk") {
         section("EXIT STATUS", table("Exit codes"))
         section("FILES", item("\\fI/etc/qublk/qublk.json\\fR", "The settings; see " page("qublk serve") ".") \
