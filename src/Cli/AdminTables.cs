@@ -86,16 +86,28 @@ internal static class AdminTables
         Jobs(cluster.Jobs, output);
     }
 
+    /// <summary>Adds the jobs, if there are any, below other output.</summary>
     public static void Jobs(IReadOnlyList<JobView> jobs, Output output)
     {
         if (jobs.Count > 0)
         {
             output.Say("");
-            output.Table(["JOB", "WORK", "STATE", "STEP"], jobs.Select(job => new[]
-            {
-                job.Id.ToString(), job.Title, ValueWords.Of(job.Stage), Step(job),
-            }));
+            JobList(jobs, output);
         }
+    }
+
+    public static void JobList(IReadOnlyList<JobView> jobs, Output output)
+    {
+        if (jobs.Count == 0)
+        {
+            output.Say("no jobs are running, and none has ended recently");
+            return;
+        }
+
+        output.Table(["JOB", "WORK", "STATE", "STEP"], jobs.Select(job => new[]
+        {
+            job.Id.ToString(), job.Title, ValueWords.Of(job.Stage), Step(job),
+        }));
     }
 
     /// <summary>A node's address, and its data address if it has one.</summary>
@@ -144,7 +156,7 @@ internal static class AdminTables
         output.Row("metadata", Role(node) == None ? "not kept here" : Role(node));
         output.Row("domain", Or(node.Domain));
         output.Row("version", (node.Version ?? None) + (node.Level is { } level ? $", level {level}" : ""));
-        output.Row("room", node.TotalBytes == 0 ? None
+        output.Row("space", node.TotalBytes == 0 ? None
             : $"{Sizes.Format(node.FreeBytes)} of {Sizes.Format(node.TotalBytes)} free" +
             (node.PromisedBytes is { } promised ? $", {Sizes.Format(promised)} promised to replicas" : ""));
         output.Row("disk", node.Disk ?? None);
@@ -215,8 +227,7 @@ internal static class AdminTables
                 $"{Math.Max(volume.Replicas.Count, volume.GoalReplicas())}",
                 Missing(volume.Replicas), volume.NextLoss?.Replace('-', ' ') ?? None,
                 volume.WriteQuorum.ToString(), ValueWords.Of(volume.Failover),
-                volume.Sharing is { } sharing ? $"shared by {VolumeSharingCommands.Describe(sharing)}"
-                : volume.Attachment is { } attachment ? $"{attachment.Node} {Device(attachment)}" : None,
+                AttachedTo(volume),
             }));
         foreach (VolumeView volume in volumes.Where(volume => Filling(volume) is not null))
         {
@@ -290,8 +301,7 @@ internal static class AdminTables
         output.Table(["REPLICA", "NODE", "STAGE", "MISSING", "NOTE"], volume.Replicas.Select(replica => new[]
         {
             replica.Id.ToString(), Place(replica.Node, replica.Disk),
-            ValueWords.Of(replica.Stage) + (replica.Decides ? ""
-                : replica.IsExcluded == true ? ", excluded" : ", learning"),
+            ValueWords.Of(replica.Stage) + QuorumNote(replica),
             Missing([replica]), Note(replica),
         }));
     }
@@ -330,22 +340,50 @@ internal static class AdminTables
     }
 
     // For several replicas: the total missing data, and the time until the last one is in sync.
-    private static string Missing(IReadOnlyList<ReplicaView> replicas) =>
-        replicas.Any(one => one is { MissingRegions: null } or { Stage: null } && !one.IsWell()) &&
-            !replicas.Any(replica => replica.MissingRegions > 0) ? "unknown"
-        : replicas.All(replica => replica.MissingRegions is null) ? None
-        : Sizes.Format((replicas.Sum(replica => replica.MissingRegions) ?? 0) << 20) +
+    private static string Missing(IReadOnlyList<ReplicaView> replicas)
+    {
+        if (replicas.Any(one => one is { MissingRegions: null } or { Stage: null } && !one.IsWell()) &&
+            !replicas.Any(replica => replica.MissingRegions > 0))
+        {
+            return "unknown";
+        }
+
+        if (replicas.All(replica => replica.MissingRegions is null))
+        {
+            return None;
+        }
+
+        return Sizes.Format((replicas.Sum(replica => replica.MissingRegions) ?? 0) << 20) +
             (replicas.Max(replica => replica.SecondsLeft) is { } left ? $", {Durations.Format(left)}" : "");
+    }
+
+    private static string AttachedTo(VolumeView volume) => volume switch
+    {
+        { Sharing: { } sharing } => $"shared by {VolumeSharingCommands.Describe(sharing)}",
+        { Attachment: { } attachment } => $"{attachment.Node} {Device(attachment)}",
+        _ => None,
+    };
+
+    private static string QuorumNote(ReplicaView replica) => replica switch
+    {
+        { Decides: true } => "",
+        { IsExcluded: true } => ", excluded",
+        _ => ", learning",
+    };
 
     private static string Written(VolumeView volume) =>
         volume.FilledBytes is { } bytes ? $" ({Sizes.Format(bytes)} are written)" : "";
 
-    private static string? Filling(VolumeView volume) => volume.Restore is { } restore
-        ? restore.Problem is null ? $"getting the contents of snapshot {restore.Snapshot}{Written(volume)}"
-            : $"left with a part of snapshot {restore.Snapshot}; see 'qublk volume explain {volume.Name}'"
-        : volume.Filling is null ? StandbyTables.RoleOf(volume)
-        : $"not yet filled from {volume.Filling}{Written(volume)}; if its 'volume create' was cut off, " +
-            $"repeat it, or give up: qublk volume delete {volume.Name}";
+    private static string? Filling(VolumeView volume) => volume switch
+    {
+        { Restore: { Problem: null } restore } =>
+            $"getting the contents of snapshot {restore.Snapshot}{Written(volume)}",
+        { Restore: { } restore } =>
+            $"left with a part of snapshot {restore.Snapshot}; see 'qublk volume explain {volume.Name}'",
+        { Filling: null } => StandbyTables.RoleOf(volume),
+        _ => $"not yet filled from {volume.Filling}{Written(volume)}; if its 'volume create' was cut off, " +
+            $"repeat it, or give up: qublk volume delete {volume.Name}",
+    };
 
     private static string Exclusion(VolumeView volume) =>
         (volume.Replicas.Where(one => one.Decides).ToArray() is [{ } lone]
@@ -363,10 +401,16 @@ internal static class AdminTables
 
     private static string Place(string node, string? disk) => disk is null ? node : $"{node}/{disk}";
 
-    private static string State(NodeView node) =>
-        (node.MaintenanceSince is null ? ValueWords.Of(node.Standing) : "maintenance") +
-        (!node.IsReachable ? ", no answer"
-            : node.AllDisks().All(disk => disk.Problem is null) ? "" : ", disk unwritable");
+    private static string State(NodeView node)
+    {
+        string state = node.MaintenanceSince is null ? ValueWords.Of(node.Standing) : "maintenance";
+        if (!node.IsReachable)
+        {
+            return $"{state}, no answer";
+        }
+
+        return node.AllDisks().All(disk => disk.Problem is null) ? state : $"{state}, disk unwritable";
+    }
 
     private static string Maintenance(NodeView node) =>
         $"since {node.MaintenanceSince:u}; end it with 'qublk node maintain {node.Name} --end'";
@@ -374,10 +418,22 @@ internal static class AdminTables
     private static string NotRenewed(NodeView node) =>
         node.CertificateProblem is { } problem ? $", and cannot be renewed: {problem}" : "";
 
-    private static string Role(NodeView node) => node.IsLeader ? "leader" : node.IsVoter ? "voter" : None;
+    private static string Role(NodeView node) => node switch
+    {
+        { IsLeader: true } => "leader",
+        { IsVoter: true } => "voter",
+        _ => None,
+    };
 
-    private static string RoleInList(NodeView node) => !node.IsWitness ? Role(node)
-        : Role(node) == None ? "witness" : $"witness, {Role(node)}";
+    private static string RoleInList(NodeView node)
+    {
+        if (!node.IsWitness)
+        {
+            return Role(node);
+        }
+
+        return Role(node) == None ? "witness" : $"witness, {Role(node)}";
+    }
 
     private static string Device(AttachmentView attachment) =>
         string.Join(", ", new[] { attachment.Device, attachment.Nbd, attachment.VhostUser }

@@ -21,7 +21,7 @@ internal sealed record AdminSession(
     /// <summary>The name of the node that is asked.</summary>
     public async Task<string> OwnNodeAsync() => (await Cluster.CallAsync(ClusterApi.Status, Ended)).Node ??
         throw new CommandException(
-            ExitCode.NotFound, "this node belongs to no cluster; see 'qublk node init --help'");
+            ExitCode.NotFound, "this node belongs to no cluster", "see 'qublk node init --help'");
 
     /// <summary>Prints the result as JSON or as text.</summary>
     public int Answer<T>(T answer, JsonTypeInfo<T> type, Action<T, Output> show) =>
@@ -41,7 +41,8 @@ internal sealed record AdminSession(
         if (!Context.HasOperator || Output.IsJson)
         {
             throw new CommandException(ExitCode.Usage,
-                $"{what}; this command cannot ask for confirmation here, so it needs {AdminVerb.Yes.Name}");
+                $"{what}",
+                $"this command cannot ask for confirmation here, so it needs {AdminVerb.Yes.Name}");
         }
 
         Output.Remark($"{what}.");
@@ -82,8 +83,8 @@ internal static class AdminVerb
     public static Option<bool> DropSnapshots { get; } = new("--drop-snapshots")
     {
         Description =
-            "Do not wait until the other replicas have copied the snapshots of one that leaves; some " +
-            "may then be lost",
+            "Do not wait until the other replicas have copied the snapshots of a replica that is removed. " +
+            "Some snapshots may then be lost",
     };
 
     /// <summary>Adds the options of every command that calls the daemon.</summary>

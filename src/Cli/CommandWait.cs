@@ -16,8 +16,7 @@ internal sealed class CommandWait : IDisposable
 
     private static readonly Option<bool> s_wait = new("--wait")
     {
-        Description = "Wait until the change has had all its effects; for a volume, until all its replicas " +
-            "are in sync",
+        Description = "Wait until the change is complete; for a volume, until all its replicas are in sync",
     };
 
     private static readonly Option<bool> s_noWait = new("--no-wait")
@@ -63,6 +62,9 @@ internal sealed class CommandWait : IDisposable
         });
     }
 
+    /// <summary>Whether an option is one of those that <see cref="AddTo"/> adds.</summary>
+    public static bool Owns(Option option) => option == s_wait || option == s_noWait || option == s_timeout;
+
     public void Dispose()
     {
         _ended.Dispose();
@@ -81,7 +83,8 @@ internal sealed class CommandWait : IDisposable
         catch (OperationCanceledException) when (_limit.IsCancellationRequested)
         {
             throw new CommandException(ExitCode.TimedOut,
-                $"stopped waiting after {Durations.Format(_session.Value(s_timeout))}; {state()}");
+                $"stopped waiting after {Durations.Format(_session.Value(s_timeout))}",
+                $"{state()}");
         }
     }
 
@@ -134,8 +137,8 @@ internal sealed class CommandWait : IDisposable
     {
         var option = new Option<long>("--timeout")
         {
-            Description = "Stop waiting after this time, with exit code 8; the change goes on (default: no " +
-                "limit)",
+            Description = "Stop waiting after this time, with exit code 8; the change continues (default: " +
+                "no limit)",
             HelpName = "DURATION",
             CustomParser = ArgumentParsers.Duration,
         };

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 
 namespace Ublk.Cli;
@@ -48,9 +49,9 @@ internal static class CompletionCommand
     {
         var shell = new Argument<string>("SHELL") { Description = "bash, zsh or fish" };
         shell.AcceptOnlyFromAmong("bash", "zsh", "fish");
-        var command = new Command("completion",
-            "Print a shell script that completes commands, options and names; a comment at its top says " +
-            "how to load it")
+        var command = new Verb("completion", "Print a completion script for a shell",
+            "The script completes commands, options and names. A comment at its top says how to load it.",
+            examples: ["completion bash > /etc/bash_completion.d/qublk"])
         {
             shell,
         };

@@ -16,7 +16,7 @@ internal static class Idempotency
     /// <summary>The option of commands that create something.</summary>
     public static Option<bool> IfNotExists { get; } = new("--if-not-exists")
     {
-        Description = "Succeed without a change if it exists already, and is as the other options say",
+        Description = "Succeed without a change if it exists already, and matches the other options",
     };
 
     /// <summary>The option of commands that remove something.</summary>
@@ -105,7 +105,7 @@ internal static class Idempotency
     {
         if (string.Join("; ", differences) is { Length: > 0 } text)
         {
-            throw new CommandException(ExitCode.Busy, $"{what} exists, but differs: {text}; {remedy}");
+            throw new CommandException(ExitCode.Busy, $"{what} exists, but differs: {text}", $"{remedy}");
         }
     }
 }

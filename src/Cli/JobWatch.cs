@@ -23,8 +23,13 @@ internal static class JobWatch
     /// <returns>The exit code.</returns>
     public static Task<int> FollowAsync(
         this AdminSession session, JobView job, bool? isChanged = true, string? volume = null) =>
-        session.FollowAsync(job, isChanged, wait => volume is null ? Task.CompletedTask
-            : SettleAsync(session, wait, volume));
+        session.FollowAsync(job, isChanged, async wait =>
+        {
+            if (volume is not null)
+            {
+                await SettleAsync(session, wait, volume);
+            }
+        });
 
     /// <summary>The same, with what --wait waits for after the job is done.</summary>
     public static async Task<int> FollowAsync(

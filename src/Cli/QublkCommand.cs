@@ -12,6 +12,7 @@ using Ublk.Cli.Disk;
 using Ublk.Cli.Doctor;
 using Ublk.Cli.Drill;
 using Ublk.Cli.Events;
+using Ublk.Cli.Help;
 using Ublk.Cli.Local;
 using Ublk.Cli.Node;
 using Ublk.Cli.Replica;
@@ -33,9 +34,7 @@ internal sealed class QublkCommand
 
     private QublkCommand()
     {
-        _root = new RootCommand(
-            "Replicated block devices for Linux: in a cluster ('node', 'token', 'volume'), or on a single " +
-            "host ('local', 'replica')");
+        _root = new RootCommand(RootHelp.Summary);
         _root.Options.Add(CommandRunner.Json);
         _root.Options.Add(ClusterChoice.BeforeVerb);
         Command[] verbs =
@@ -74,11 +73,13 @@ internal sealed class QublkCommand
             _root.Subcommands.Add(verb);
         }
 
+        HelpOption help = _root.Options.OfType<HelpOption>().First();
+        help.Action = new ShowHelpAction();
+
         // These aliases are unusual on Linux and clutter shell completion.
-        ICollection<string> aliases = _root.Options.OfType<HelpOption>().First().Aliases;
         foreach (string alias in (string[])["/?", "/h", "-?"])
         {
-            _ = aliases.Remove(alias);
+            _ = help.Aliases.Remove(alias);
         }
     }
 
@@ -122,11 +123,21 @@ internal sealed class QublkCommand
     /// <param name="arguments">Its words, without the program's name.</param>
     public IReadOnlyList<string> Check(string[] arguments) => ComplaintsOf(_root.Parse(arguments));
 
-    private static List<string> ComplaintsOf(ParseResult parse) => UnknownOption(parse) is { } unknown
-        ? [$"there is no option '{unknown}'"]
-        : parse.CommandResult.Command.Subcommands.Count > 0 && parse.Errors.Count > 0 &&
-            parse.UnmatchedTokens is [var verb, ..] ? [$"there is no command '{verb}'"]
-        : [.. parse.Errors.Select(error => error.Message.TrimEnd('.'))];
+    private static List<string> ComplaintsOf(ParseResult parse)
+    {
+        if (UnknownOption(parse) is { } unknown)
+        {
+            return [$"there is no option '{unknown}'"];
+        }
+
+        if (parse.CommandResult.Command is { Subcommands.Count: > 0, Arguments.Count: 0 } &&
+            parse.Errors.Count > 0 && parse.UnmatchedTokens is [var verb, ..])
+        {
+            return [$"there is no command '{verb}'"];
+        }
+
+        return [.. parse.Errors.Select(error => error.Message.TrimEnd('.'))];
+    }
 
     // Errors echo misplaced arguments to the user and to logs, so tokens must be masked.
     private static string WithoutSecrets(string text, string[] arguments) => arguments

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
@@ -12,7 +13,8 @@ internal static class AccessCommands
 {
     /// <summary>The command group.</summary>
     public static Command Build() =>
-        new Command("access", "Remote administration over HTTPS: create, import and revoke access files")
+        new Verb("access", "Manage access files for remote administration",
+            "An access file holds the key with which a client reaches the cluster over HTTPS.")
         {
             Create(), List(), Revoke(), AccessFileCommands.Import(), AccessFileCommands.Refresh(),
         }.AsksDaemon();
@@ -21,7 +23,7 @@ internal static class AccessCommands
     {
         Argument<string> name = Name();
         Option<AccessRole?> role = AdminVerb.WordOption<AccessRole>("--role",
-            "read: look only; operate: also attach, detach, move, share, scrub, drill and maintain; " +
+            "read: only view; operate: also attach, detach, move, share, scrub, drill and maintain; " +
             "administer: everything; standby: only follow the volumes of --volumes from another cluster");
         role.Required = true;
         var volumes = new Option<string?>("--volumes")
@@ -38,7 +40,9 @@ internal static class AccessCommands
             Description = "Write a new file that only this user can read, instead of printing it",
             HelpName = "FILE",
         };
-        return new Command("create", "Create an access, and print its file with the key, only this once")
+        return new Verb("create", "Create an access file for a remote client",
+            "The file holds a private key, and is printed only once.",
+            examples: ["access create ci --role operate --expires 90d --output ci.json"])
         {
             name, role, volumes, expires, to, Idempotency.IfNotExists,
         }.Changes(async session =>
@@ -74,12 +78,10 @@ internal static class AccessCommands
 
     private static int Keep(AdminSession session, AccessView known, AccessRequest wanted)
     {
-        string? problem = known.Role != wanted.Role ? $"has the role {ValueWords.Of(known.Role)}"
-            : known.Volumes?.ToHashSet(StringComparer.Ordinal).SetEquals(wanted.Volumes!) == false
-                ? $"may read {Phrase.And(known.Volumes)}"
-            : known.ExpiresAt <= session.Context.Time.GetUtcNow() ? "has expired" : null;
+        string? problem = DifferenceOf(known, wanted, session.Context.Time.GetUtcNow());
         return problem is not null
-            ? throw new CommandException(ExitCode.Busy, $"access {known.Name} exists, but {problem}; " +
+            ? throw new CommandException(ExitCode.Busy,
+                $"access {known.Name} exists, but {problem}",
                 $"revoke it first: qublk access revoke {known.Name}")
             : session.Answer(isChanged: false, known, AdminJson.Default.AccessView, (_, output) =>
                 output.Remark($"access {known.Name} exists already; its file cannot be made again"));
@@ -91,7 +93,7 @@ internal static class AccessCommands
         if (Path.Exists(path))
         {
             throw new CommandException(
-                ExitCode.Busy, $"{path} exists, and may hold the only copy of a key; name a new file");
+                ExitCode.Busy, $"{path} exists, and may hold the only copy of a key", "name a new file");
         }
 
         RemoteView cluster = await session.Cluster.CallAsync(AccessApi.Remote, session.Ended);
@@ -140,8 +142,9 @@ internal static class AccessCommands
         }
         catch (CommandException unsure) when (unsure.Code is ExitCode.Failure or ExitCode.TimedOut)
         {
-            throw new CommandException(unsure.Code, $"{unsure.Message}. If the access was made, nobody has " +
-                $"its key; before you try again, run: qublk access revoke {request.Name} --if-exists");
+            throw new CommandException(unsure.Code,
+                $"{unsure.Message}. If the access was made, nobody has its key",
+                $"before you try again, run: qublk access revoke {request.Name} --if-exists");
         }
     }
 
@@ -154,7 +157,9 @@ internal static class AccessCommands
     private static Command Revoke()
     {
         Argument<string> name = Name();
-        return new Command("revoke", "Revoke an access, on all nodes and open connections")
+        return new Verb("revoke", "Revoke an access",
+            "All nodes refuse it, also on connections that are already open.",
+            examples: ["access revoke ci"])
         {
             name, Idempotency.IfExists,
         }.Changes(async session =>
@@ -190,5 +195,20 @@ internal static class AccessCommands
             $"{access.CreatedAt:u}",
             access.ExpiresAt is { } end ? $"{end:u}{(end <= now ? " (expired)" : "")}" : "never",
         }));
+    }
+
+    private static string? DifferenceOf(AccessView known, AccessRequest wanted, DateTimeOffset now)
+    {
+        if (known.Role != wanted.Role)
+        {
+            return $"has the role {ValueWords.Of(known.Role)}";
+        }
+
+        if (known.Volumes?.ToHashSet(StringComparer.Ordinal).SetEquals(wanted.Volumes!) == false)
+        {
+            return $"may read {Phrase.And(known.Volumes)}";
+        }
+
+        return known.ExpiresAt <= now ? "has expired" : null;
     }
 }

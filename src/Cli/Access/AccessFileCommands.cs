@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
@@ -12,17 +13,21 @@ internal static class AccessFileCommands
     {
         var source = new Argument<string>("FILE")
         {
-            Description = "What 'access create' has printed; - for standard input",
+            Description = "The file from 'access create'; - for standard input",
         };
         var name = new Option<string?>("--as")
         {
-            Description = "What --cluster calls it (default: the name of the access)", HelpName = "NAME",
+            Description = "The name to use with --cluster (default: the name of the access)",
+            HelpName = "NAME",
         };
         var replace = new Option<bool>("--replace")
         {
-            Description = "Replace the stored file of this name; if it has another key, that is lost",
+            Description = "Replace the stored file of this name; if it holds a different key, that key is " +
+                "lost",
         };
-        var command = new Command("import", "Store an access file for this user; asks no daemon")
+        var command = new Verb("import", "Store an access file for this user",
+            "The command needs no daemon.",
+            examples: ["access import ci.json --as production"])
         {
             source, name, replace,
         };
@@ -38,8 +43,9 @@ internal static class AccessFileCommands
             {
                 // The stored file may have been refreshed since.
                 file = before.Key == file.Key ? before
-                    : throw new CommandException(ExitCode.Busy, $"{path} holds another access, " +
-                        $"{before.Name}; choose another name with --as, or use --replace");
+                    : throw new CommandException(ExitCode.Busy,
+                        $"{path} holds another access, {before.Name}",
+                        "choose another name with --as, or use --replace");
             }
 
             return Task.FromResult(output.Answer(
@@ -50,8 +56,10 @@ internal static class AccessFileCommands
         return command;
     }
 
-    public static Command Refresh() => new Command("refresh",
-        "Write the cluster's current addresses and authorities into the access file that --cluster names")
+    public static Command Refresh() => new Verb("refresh", "Bring an access file up to date",
+        "The command writes the cluster's current addresses and certificate authorities into the access " +
+        "file that --cluster names.",
+        examples: ["access refresh --cluster production"])
         .Runs(async session =>
         {
             string path = ClusterChoice.Of(session.Parse)?.Path ?? throw new CommandException(
@@ -97,7 +105,8 @@ internal static class AccessFileCommands
         catch (CommandException damaged)
         {
             return mayBeDamaged ? null
-                : throw new CommandException(damaged.Code, $"{path} exists, but is damaged; use --replace");
+                : throw new CommandException(
+                    damaged.Code, $"{path} exists, but is damaged", "use --replace");
         }
     }
 

@@ -54,9 +54,9 @@ internal sealed record ClusterChoice(string Text, string Source)
                 ? new ClusterChoice(named, $"${Variable}") : null,
 
             // An unset shell variable must not send the command to this host's cluster.
-            [""] => throw Wrong("--cluster is empty; give a name or a path"),
+            [""] => throw Wrong("--cluster is empty", "give a name or a path"),
             [string one] when !hasSocket => new ClusterChoice(one, "--cluster"),
-            [_] => throw Wrong("--cluster and --socket name different daemons; leave out one of them"),
+            [_] => throw Wrong("--cluster and --socket name different daemons", "leave out one of them"),
             _ => throw Wrong($"--cluster is given twice, as {given[0]} and {given[1]}"),
         };
     }
@@ -76,7 +76,8 @@ internal sealed record ClusterChoice(string Text, string Source)
             (s_local.Any(IsVerb) || choice.Source == BeforeVerb.Name))
         {
             throw Wrong($"'{verb.TrimEnd()}' works only on the host where it runs, but {choice.Source} " +
-                $"names the remote cluster {choice.Text}; run it on the node, without {choice.Source}");
+                $"names the remote cluster {choice.Text}",
+                $"run it on the node, without {choice.Source}");
         }
     }
 
@@ -101,8 +102,8 @@ internal sealed record ClusterChoice(string Text, string Source)
     {
         var option = new Option<string?>("--cluster")
         {
-            Description = "Ask a remote cluster over HTTPS: a name from 'access import', or the path " +
-                $"of an access file; add @HOST[:PORT] to ask one node only (default: ${Variable})",
+            Description = "Use a remote cluster over HTTPS: a name from 'access import', or the path of an " +
+                $"access file. Add @HOST[:PORT] to use one node only (default: ${Variable})",
             HelpName = "NAME",
             Recursive = isRecursive,
         };
@@ -110,5 +111,6 @@ internal sealed record ClusterChoice(string Text, string Source)
         return option;
     }
 
-    private static CommandException Wrong(string message) => new(ExitCode.Usage, message);
+    private static CommandException Wrong(string problem, string? advice = null) =>
+        new(ExitCode.Usage, problem, advice);
 }

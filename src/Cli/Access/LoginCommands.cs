@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
@@ -10,7 +11,8 @@ internal static class LoginCommands
 {
     /// <summary>The command group.</summary>
     public static Command Build() =>
-        new Command("login", "Read-only logins for metrics and the status page, valid on all nodes")
+        new Verb("login", "Manage logins for metrics and the status page",
+            "A login can only read, and is valid on all nodes.")
         {
             Create(), List(), Revoke(),
         }.AsksDaemon();
@@ -18,7 +20,9 @@ internal static class LoginCommands
     private static Command Create()
     {
         Argument<string> name = Name();
-        return new Command("create", "Create a login and print its random password, only this once")
+        return new Verb("create", "Create a login with a random password",
+            "The password is printed only once.",
+            examples: ["login create prometheus"])
         {
             name, Idempotency.IfNotExists,
         }.Changes(async session =>
@@ -75,7 +79,11 @@ internal static class LoginCommands
     private static Command Revoke()
     {
         Argument<string> name = Name();
-        return new Command("revoke", "Revoke a login") { name, Idempotency.IfExists }.Changes(async session =>
+        return new Verb("revoke", "Revoke a login",
+            examples: ["login revoke prometheus"])
+        {
+            name, Idempotency.IfExists,
+        }.Changes(async session =>
         {
             string login = session.Value(name);
             bool isChanged = await session.RemoveAsync(

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.Cli.Access;
@@ -7,7 +8,7 @@ namespace Ublk.Cli.Access;
 internal static class TokenCommands
 {
     /// <summary>The command group.</summary>
-    public static Command Build() => new Command("token", "Tokens that let new nodes join the cluster")
+    public static Command Build() => new Command("token", "Manage the tokens that let new nodes join")
     {
         Create(), List(), Revoke(),
     }.AsksDaemon();
@@ -25,10 +26,12 @@ internal static class TokenCommands
         {
             Description = "How many nodes can join with the token", DefaultValueFactory = _ => 1,
         };
-        return new Command("create",
-            "Create a join token and print it, only this once. Anyone with this token can join " +
-            "until it expires") { ttl, uses }
-            .Changes(async session => session.Answer(
+        return new Verb("create", "Create a join token",
+            "The token is printed only once. Anyone who has it can join the cluster until it expires.",
+            examples: ["token create --ttl 30m --uses 2"])
+        {
+            ttl, uses,
+        }.Changes(async session => session.Answer(
                 isChanged: true,
                 await session.Cluster.CallAsync(
                     TokenApi.CreateToken, new TokenRequest(session.Value(ttl), session.Value(uses)),
@@ -49,7 +52,11 @@ internal static class TokenCommands
     private static Command Revoke()
     {
         var id = new Argument<string>("ID") { Description = "Token id, as shown by 'token list'" };
-        return new Command("revoke", "Revoke a token") { id, Idempotency.IfExists }.Changes(async session =>
+        return new Verb("revoke", "Revoke a token",
+            examples: ["token revoke 3f9c2a7be01d4856"])
+        {
+            id, Idempotency.IfExists,
+        }.Changes(async session =>
         {
             string token = session.Value(id);
             bool isChanged = await session.RemoveAsync(

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json.Serialization;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 
@@ -8,7 +9,7 @@ namespace Ublk.Cli.Apply;
 /// <summary>The verb that brings volumes to the state that a file describes.</summary>
 internal sealed class ApplyCommand
 {
-    // Room for the 10,000 volumes of a cluster; a device or an image is refused.
+    // Enough for the 10,000 volumes of a cluster; a device or an image is refused.
     private const int MaxFileLength = 8 << 20;
 
     private readonly Argument<string> _file = new("FILE")
@@ -27,9 +28,10 @@ internal sealed class ApplyCommand
         Description = "Also move volumes with automatic failover to the node that the file names",
     };
 
-    public Command Build() => new Command("apply",
-        "Bring volumes to the state that a file describes, after showing the difference. Volumes and " +
-        "settings that the file does not name stay as they are")
+    public Command Build() => new Verb("apply", "Create and change volumes as a file describes them",
+        "The command first shows what differs. Volumes and settings that the file does not name stay as " +
+        "they are.",
+        examples: ["apply volumes.yaml --dry-run", "apply volumes.yaml --yes"])
     {
         _file, _dryRun, _move, AdminVerb.DropSnapshots, AdminVerb.Yes,
     }.AsksDaemon().Changes(RunAsync);
@@ -74,8 +76,10 @@ internal sealed class ApplyCommand
             session.Output.Say($"note: {note}");
         }
 
-        return Answer(session, done, left, plan.IsEmpty ? null : left.IsEmpty ? "the volumes are as described"
-            : "changes are under way; run the command again for the rest");
+        string outcome = left.IsEmpty
+            ? "the volumes are as described"
+            : "changes are under way; run the command again for the rest";
+        return Answer(session, done, left, plan.IsEmpty ? null : outcome);
 
         async Task DoAsync(IEnumerable<ApplyStep> shown)
         {
@@ -113,8 +117,8 @@ internal sealed class ApplyCommand
         return length <= MaxFileLength && !text.AsSpan(0, length).Contains('\0')
             ? VolumeFile.Parse(name, new string(text, 0, length))
             : throw new CommandException(ExitCode.Usage,
-                $"{name} is not a text of at most {Sizes.Format(MaxFileLength)}; give a file of YAML or " +
-                "JSON in UTF-8");
+                $"{name} is not a text of at most {Sizes.Format(MaxFileLength)}",
+                "give a file of YAML or JSON in UTF-8");
     }
 
     private static void Show(ApplyPlan plan, Output output)
@@ -151,8 +155,9 @@ internal sealed class ApplyCommand
         if (!session.Context.HasOperator || session.Output.IsJson || session.Value(_file) == "-")
         {
             throw new CommandException(ExitCode.Usage,
-                "nothing was changed; this command cannot ask for confirmation here, so it needs " +
-                $"{AdminVerb.Yes.Name} or {_dryRun.Name}");
+                "nothing was changed",
+                $"this command cannot ask for confirmation here, so it needs {AdminVerb.Yes.Name} or " +
+                $"{_dryRun.Name}");
         }
 
         session.Output.Ask("make these changes? [y/N] ");

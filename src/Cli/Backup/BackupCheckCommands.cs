@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Backups;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
@@ -26,12 +27,13 @@ internal sealed class BackupCheckCommands
 
     private readonly Option<bool> _restore = new("--restore")
     {
-        Description = "Restore to a scratch file on trial, and compare each chunk",
+        Description = "Test a restore to a scratch file, and compare each chunk",
     };
 
     private readonly Option<string?> _check = new("--check")
     {
-        Description = "With --restore: a program that gets the image's path, and ends with 0 if it is good",
+        Description = "With --restore: a program that gets the image's path, and exits with 0 if the image " +
+            "is good",
         HelpName = "PROGRAM",
     };
 
@@ -61,7 +63,11 @@ internal sealed class BackupCheckCommands
                 result.AddError("name one volume, or none for all");
             }
         });
-        return RepositorySession.Of(new Command("list", "List backups") { volume }, "nothing was changed",
+        return RepositorySession.Of(new Verb("list", "List backups",
+            examples: ["backup list /mnt/backup db"])
+        {
+            volume,
+        }, "nothing was changed",
             async session =>
             {
                 using BackupRepository repository = await session.OpenAsync();
@@ -79,7 +85,9 @@ internal sealed class BackupCheckCommands
     }
 
     public Command Verify() => RepositorySession.Of(
-        new Command("verify", "Read backups, and say which are whole; the next run mends damaged chunks")
+        new Verb("verify", "Read backups and report which are damaged",
+            "The next 'backup run' stores damaged chunks again, if the volume still has their data.",
+            examples: ["backup verify /mnt/backup", "backup verify /mnt/backup db --restore"])
         {
             _backup, KeyFile, _quick, _restore, _check, _scratch, _record, Wait,
         }.AsksDaemon(),
@@ -143,10 +151,15 @@ internal sealed class BackupCheckCommands
         RefuseIf(isQuick && isTrial, "--quick and --restore exclude each other");
         bool hasPath = (session.Value(_check) ?? session.Value(_scratch)) is not null;
         RefuseIf(!isTrial && (session.Value(_record) || hasPath),
-            "--check, --scratch and --record are for a trial; add --restore");
-        RefuseIf(File.Exists(session.Value(_scratch)), "--scratch names a file; name a directory");
+            "--check, --scratch and --record are for a trial",
+            "add --restore");
+        RefuseIf(File.Exists(session.Value(_scratch)),
+            "--scratch names a file",
+            "name a directory");
         string? named = session.Parse.GetValue(_backup);
-        RefuseIf(session.Value(_record) && named is null, "--record is for one volume; name it, or a backup");
+        RefuseIf(session.Value(_record) && named is null,
+            "--record is for one volume",
+            "name it, or a backup");
         using AdminClient? cluster =
             session.Value(_record) ? AdminVerb.ClientOf(session.Parse, session.Context.Time) : null;
         string address = session.Parse.GetRequiredValue(Repository);
@@ -181,12 +194,18 @@ internal sealed class BackupCheckCommands
         BackupState[] damaged = [.. states.Where(one => !one.IsWhole)];
         await RecordAsync(
             states is [var tried] ? tried.Backup : null, damaged is [var bad] ? bad.Problem : null);
-        return damaged.Length > refusals.Count
-            ? session.Output.Fail(ExitCode.BadImage, (damaged is [var only]
+        if (damaged.Length > refusals.Count)
+        {
+            string problem = damaged is [var only]
                 ? $"backup {only.Backup} is not whole: {only.Problem}"
-                : $"{damaged.Length} of {states.Count} backups are not whole") +
-                "; the next 'backup run' stores again what the volume still has")
-            : refusals.Count > 0 ? session.Output.Fail(ExitCode.Failure, string.Join("; ", refusals))
+                : $"{damaged.Length} of {states.Count} backups are not whole";
+            return session.Output.Fail(
+                ExitCode.BadImage,
+                $"{problem}; the next 'backup run' stores again what the volume still has");
+        }
+
+        return refusals.Count > 0
+            ? session.Output.Fail(ExitCode.Failure, string.Join("; ", refusals))
             : (int)ExitCode.Success;
     }
 
@@ -206,12 +225,18 @@ internal sealed class BackupCheckCommands
             async (attendance, _) =>
             {
                 IReadOnlyList<string> names = await ChooseAsync(session, repository);
+                if (isTrial)
+                {
+                    return await TryAsync(session, repository, attendance, check, names, refusals);
+                }
+
                 var verification = new Verification(repository, attendance);
-                return await (isTrial ? TryAsync(session, repository, attendance, check, names, refusals)
-                    : isQuick ? verification.ListAsync(names, session.Ended)
-                    : verification.ReadAsync(names, session.Ended));
+                return isQuick
+                    ? await verification.ListAsync(names, session.Ended)
+                    : await verification.ReadAsync(names, session.Ended);
             });
-        _ = await AnswerAsync(session, repository, isTrial ? Restored : isQuick ? Listed : Read, states);
+        string verified = isQuick ? Listed : Read;
+        _ = await AnswerAsync(session, repository, isTrial ? Restored : verified, states);
         return states;
     }
 
@@ -234,7 +259,8 @@ internal sealed class BackupCheckCommands
                 .Select(BackupNames.VolumeOf).Distinct(StringComparer.Ordinal).Select(Find),
         ];
         return names.Count > 0 ? names : throw new CommandException(ExitCode.NotFound,
-            $"{repository.Address} has no backups; make one with: qublk backup run {repository.Word} VOLUME");
+            $"{repository.Address} has no backups",
+            $"make one with: qublk backup run {repository.Word} VOLUME");
     }
 
     private async Task<IReadOnlyList<BackupState>> TryAsync(

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Cli.Snapshot;
 
 namespace Ublk.Cli.Backup;
@@ -8,7 +9,8 @@ internal static class BackupCommands
 {
     /// <summary>The command group. Only its verbs that need a daemon have the options for one.</summary>
     public static Command Build(CompletionNames names) =>
-        new("backup", "Backups of volumes in a directory or in S3; they can be restored without a cluster")
+        new Verb("backup", "Back up volumes to a directory or S3, and restore them",
+            "You can restore a backup without a cluster.")
         {
             new BackupInitCommand().Build(),
             new BackupRunCommand(names).Build(),

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Ublk.Backups;
 using Ublk.Backups.Age;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.Uring;
 using static Ublk.Cli.Backup.RepositoryOptions;
@@ -26,13 +27,18 @@ internal sealed class BackupInitCommand
 
     private readonly Option<string?> _namingKeyFile = new("--naming-key-file")
     {
-        Description = "With encryption: write the key that 'backup run' needs, which decrypts nothing, to " +
-            "this file; if the file exists, its key is used",
+        Description = "With encryption: write the naming key to this file. 'backup run' needs that key, " +
+            "which cannot decrypt backups. If the file exists, its key is used",
         HelpName = "FILE",
     };
 
     public Command Build() => RepositorySession.Of(
-        new Command("init", "Make a repository for backups")
+        new Verb("init", "Create a repository for backups",
+            examples:
+            [
+                "backup init /mnt/backup",
+                "backup init /mnt/backup --key-file restore.key --naming-key-file naming.key",
+            ])
         {
             _keyFile, _recipients, _namingKeyFile, Idempotency.IfNotExists,
         },
@@ -51,9 +57,11 @@ internal sealed class BackupInitCommand
 
         string full = Path.GetFullPath(path);
         RefuseIf(full.StartsWith($"{store.Address}/", StringComparison.Ordinal) || full == store.Address,
-            $"{path} is inside the repository, where it would protect nothing; keep the keys elsewhere");
+            $"{path} is inside the repository, where it would protect nothing",
+            "keep the keys elsewhere");
         RefuseIf(!Directory.Exists(Path.GetDirectoryName(full)),
-            $"there is no directory {Path.GetDirectoryName(full)} for the key; make it first");
+            $"there is no directory {Path.GetDirectoryName(full)} for the key",
+            "make it first");
         if (!Path.Exists(full))
         {
             ContainerLayer.RequireOutside(full, "the new key");
@@ -78,34 +86,44 @@ internal sealed class BackupInitCommand
         string? keyFile = session.Value(_keyFile), namingFile = session.Value(_namingKeyFile);
         List<AgeRecipient> recipients = [.. (session.Value(_recipients) ?? []).SelectMany(RecipientsOf)];
         RefuseIf(namingFile is null && (keyFile is not null || recipients.Count > 0),
-            "an encrypted repository also has a naming key; add --naming-key-file FILE");
+            "an encrypted repository also has a naming key",
+            "add --naming-key-file FILE");
         RefuseIf(namingFile is not null && keyFile is null && recipients.Count == 0,
-            "a naming key is for an encrypted repository; add --key-file FILE or --recipient KEY");
+            "a naming key is for an encrypted repository",
+            "add --key-file FILE or --recipient KEY");
         RefuseIf(keyFile is not null && Path.GetFullPath(keyFile) == Path.GetFullPath(namingFile!),
             "the restore key and the naming key need a file each");
         using IObjectStore store = session.OpenStore();
-        RefuseIf(File.Exists(store.Address), $"{store.Address} is a file; name a new or empty directory");
+        RefuseIf(File.Exists(store.Address),
+            $"{store.Address} is a file",
+            "name a new or empty directory");
         ObjectStores.RequireLasting(store);
         RequirePlace(keyFile, store);
         RequirePlace(namingFile, store);
 
         // Keys that exist are used, so that an init which failed can be repeated.
         AgeIdentity? fresh = keyFile is null || Path.Exists(keyFile) ? null : AgeIdentity.Generate();
-        recipients.AddRange(keyFile is null ? [] : fresh is not null ? [fresh.Recipient]
-            : BackupRepository.ReadKeys(() => AgeIdentity.ReadFile(keyFile)).Select(key => key.Recipient));
+        if (fresh is not null)
+        {
+            recipients.Add(fresh.Recipient);
+        }
+        else if (keyFile is not null)
+        {
+            recipients.AddRange(
+                BackupRepository.ReadKeys(() => AgeIdentity.ReadFile(keyFile)).Select(key => key.Recipient));
+        }
+
         recipients = [.. recipients.Distinct()];
         bool hasNaming = Path.Exists(namingFile);
-        NamingKey? naming = namingFile is null ? null
-            : hasNaming
-                ? BackupRepository.ReadKeys(() => NamingKey.ReadFile(namingFile)) : NamingKey.Generate();
+        NamingKey? naming = namingFile is null ? null : NamingKeyOf(namingFile, hasNaming);
         if (await BackupRepository.LookAsync(store, session.Ended) is { } found)
         {
             bool isSame = found.Recipients.ToHashSet().SetEquals(recipients) &&
                 (naming is null || found.IsSignedBy(naming));
             return isSame && session.Value(Idempotency.IfNotExists) ? Answer(session, false, store, found)
                 : throw new CommandException(ExitCode.Busy, $"{store.Address} is a repository already" +
-                    (isSame ? "" : $", {(found.IsEncrypted ? "with other keys" : "without encryption")}") +
-                    "; use it as it is, or name another place");
+                    (isSame ? "" : $", {(found.IsEncrypted ? "with other keys" : "without encryption")}"),
+                    "use it as it is, or name another place");
         }
 
         // The keys come first: a repository without them would take backups that nobody can restore.
@@ -123,4 +141,7 @@ internal sealed class BackupInitCommand
         return Answer(session, true, store, config, keyFile is null ? [next]
             : [$"keep a copy of {keyFile} away from the cluster: without it nothing can be restored", next]);
     }
+
+    private static NamingKey NamingKeyOf(string file, bool exists) =>
+        exists ? BackupRepository.ReadKeys(() => NamingKey.ReadFile(file)) : NamingKey.Generate();
 }

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Backups;
+using Ublk.Cli.Help;
 
 namespace Ublk.Cli.Backup;
 
@@ -7,10 +8,10 @@ namespace Ublk.Cli.Backup;
 internal static class BackupProtectCommands
 {
     public static Command Protect() => Build(
-        "protect", "Keep a backup whatever the --keep options of a prune or a schedule say", protects: true);
+        "protect", "Protect a backup from pruning", protects: true);
 
     public static Command Unprotect() =>
-        Build("unprotect", "Let the --keep options decide about a backup again", protects: false);
+        Build("unprotect", "Allow a backup to be pruned again", protects: false);
 
     private static Command Build(string verb, string description, bool protects)
     {
@@ -19,7 +20,13 @@ internal static class BackupProtectCommands
             Description = "VOLUME/TIME, or VOLUME for its newest backup",
         };
         return RepositorySession.Of(
-            new Command(verb, description) { backup, RepositoryOptions.Wait }, "repeat the command",
+            new Verb(verb, description,
+                "A protected backup is kept regardless of the --keep options of a prune or a schedule.",
+                examples: [$"backup {verb} /mnt/backup db"])
+            {
+                backup, RepositoryOptions.Wait,
+            },
+            "repeat the command",
             session => RunAsync(session, session.Parse.GetRequiredValue(backup), protects));
     }
 

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Backups;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 using static Ublk.Cli.Backup.RepositoryOptions;
@@ -9,9 +10,18 @@ namespace Ublk.Cli.Backup;
 /// <summary>Deletes old backups.</summary>
 internal sealed class BackupPruneCommand(CompletionNames names)
 {
+    private static readonly HelpGroup[] s_pruneGroups =
+    [
+        new("Retention",
+        [
+            "--keep-last", "--keep-hourly", "--keep-daily", "--keep-weekly", "--keep-monthly",
+            "--keep-yearly",
+        ]),
+    ];
+
     private readonly Argument<string?> _volume = new("VOLUME")
     {
-        Description = "The volume whose backups are thinned out (default: each volume)",
+        Description = "The volume whose backups are pruned (default: each volume)",
         Arity = ArgumentArity.ZeroOrOne,
     };
 
@@ -46,9 +56,11 @@ internal sealed class BackupPruneCommand(CompletionNames names)
     {
         _volume.CompletionSources.Add(_ => names.Volumes);
         return RepositorySession.Of(
-            new Command(
-                "prune", "Delete the backups that no --keep option keeps (without one, all are kept), " +
-                "and the chunks that only they need")
+            new Verb("prune", "Delete old backups and free their space",
+                "The command deletes the backups that no --keep option selects, and the chunks that only " +
+                "they need. Without a --keep option, it keeps all backups.",
+                examples: ["backup prune /mnt/backup --keep-daily 7 --keep-weekly 4 --dry-run"],
+                groups: s_pruneGroups)
             {
                 _volume, _counts[0], _counts[4], _counts[1], _counts[2], _counts[3], _counts[5], _delete,
                 _unfinished, _dryRun, Wait, AdminVerb.Yes, _schedule,
@@ -97,7 +109,9 @@ internal sealed class BackupPruneCommand(CompletionNames names)
         Retention? keep = counts.All(count => count is null) ? null
             : new(counts[0] ?? 0, counts[1] ?? 0, counts[2] ?? 0, counts[3] ?? 0, counts[4] ?? 0,
                 counts[5] ?? 0);
-        RefuseIf(keep == new Retention(), "that would keep no backup; give a count above 0, or use --delete");
+        RefuseIf(keep == new Retention(),
+            "that would keep no backup",
+            "give a count above 0, or use --delete");
         var request = new PruneRequest(
             session.Parse.GetValue(_volume)?.TrimEnd('/'), keep, session.Value(_delete) ?? [],
             session.Value(_unfinished)) { Owner = BackupOwner.Parse(session.Value(_schedule)) };
@@ -105,8 +119,8 @@ internal sealed class BackupPruneCommand(CompletionNames names)
         bool asks =
             !isDryRun && !session.Value(AdminVerb.Yes) && (keep is not null || request.Delete.Count > 0);
         RefuseIf(asks && (!session.Context.HasOperator || session.Output.IsJson),
-            "backups will be deleted; this command cannot ask for confirmation here, so it needs --yes; " +
-            "--dry-run shows which");
+            "backups will be deleted",
+            "this command cannot ask for confirmation here, so it needs --yes; --dry-run shows which");
         using BackupRepository repository = await session.OpenAsync();
         Task<PruneReport> PruneAsync(PruneRequest what, bool onlySays) =>
             session.AttendAsync("pruning", repository,

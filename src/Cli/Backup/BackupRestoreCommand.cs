@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Backups;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.Frontend.Ublk;
 using Ublk.Uring;
@@ -28,7 +29,9 @@ internal sealed class BackupRestoreCommand
     };
 
     public Command Build() => RepositorySession.Of(
-        new Command("restore", "Restore a backup as a raw image; for a new volume, see 'volume create'")
+        new Verb("restore", "Restore a backup as a raw image",
+            "To restore it as a new volume, use 'volume create --from-backup'.",
+            examples: ["backup restore /mnt/backup db db.img"])
         {
             _backup, _target, RepositoryOptions.KeyFile, _overwrite, _skipDamaged, RepositoryOptions.Wait,
         },
@@ -56,14 +59,16 @@ internal sealed class BackupRestoreCommand
         if (Directory.Exists($"/sys/class/block/{Path.GetFileName(path)}") &&
             DeviceOpeners.FindOther(path) is { } user)
         {
-            throw new CommandException(ExitCode.Busy, $"{path} is in use by {user}; stop that first");
+            throw new CommandException(ExitCode.Busy, $"{path} is in use by {user}", "stop that first");
         }
     }
 
     private async Task<int> RunAsync(RepositorySession session)
     {
         string word = session.Parse.GetRequiredValue(_target);
-        RepositoryOptions.RefuseIf(word == "-", "an image cannot be restored to a pipe; name a file");
+        RepositoryOptions.RefuseIf(word == "-",
+            "an image cannot be restored to a pipe",
+            "name a file");
         string path = Path.GetFullPath(word);
         path = new FileInfo(path).LinkTarget is null ? path
             : File.ResolveLinkTarget(path, returnFinalTarget: true)!.FullName;

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Backups;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
@@ -16,8 +17,8 @@ internal sealed class BackupRunCommand(CompletionNames names)
 
     private readonly Option<bool> _freeze = new("--freeze")
     {
-        Description = "Have the volume hook freeze the filesystem around the cut (default: the backup is " +
-            "as after a power cut)",
+        Description = "Have the volume hook freeze the filesystem while the snapshot is taken (default: " +
+            "the backup is crash-consistent)",
     };
 
     private readonly Option<bool> _local = new("--local")
@@ -27,17 +28,18 @@ internal sealed class BackupRunCommand(CompletionNames names)
 
     private readonly Option<bool> _full = new("--full")
     {
-        Description = "Read all data, not only what has changed; chunks that are there are not stored again",
+        Description = "Read all data, not only what has changed; chunks that the repository has are not " +
+            "stored again",
     };
 
     private readonly Option<bool> _rewrite = new("--rewrite")
     {
-        Description = "Read all data and store all its chunks anew, which mends any that have rotted",
+        Description = "Read all data and store all its chunks again, which repairs damaged ones",
     };
 
     private readonly Option<bool> _protect = new("--protect")
     {
-        Description = "Keep this backup whatever the --keep options of a prune or a schedule say",
+        Description = "Protect this backup from pruning, regardless of the --keep options",
     };
 
     private readonly Option<string?> _node =
@@ -50,8 +52,14 @@ internal sealed class BackupRunCommand(CompletionNames names)
     {
         _source.CompletionSources.Add(_ => names.Volumes.Concat(names.Snapshots));
         return RepositorySession.Of(
-            new Command(
-                "run", "Back up a volume, which stays in use; reads what has changed since its last backup")
+            new Verb("run", "Back up a volume",
+                "The volume stays in use. The command reads only what has changed since the volume's last " +
+                "backup.",
+                examples:
+                [
+                    "backup run /mnt/backup db",
+                    "backup run s3://backups/shop db@monday --credentials-file s3.conf",
+                ])
             {
                 _source, RepositoryOptions.NamingKeyFile, _freeze, _local, _node, _full, _rewrite, _protect,
                 RepositoryOptions.Wait, _schedule,
@@ -116,7 +124,7 @@ internal sealed class BackupRunCommand(CompletionNames names)
         return session.Output.Answer(isChanged: true, report, BackupJson.Default.RunReport, Show);
     }
 
-    // The cut comes last, as it costs room on a node for as long as it is open.
+    // The cut comes last, as it costs space on a node for as long as it is open.
     private Task<RunReport> BackUpAsync(
         RepositorySession session, BackupRepository repository, AdminClient cluster, ReadingRequest request)
     {

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Cli.Snapshot;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
@@ -8,15 +9,27 @@ namespace Ublk.Cli.Backup;
 /// <summary>The verbs of <c>backup schedule</c>.</summary>
 internal sealed class BackupScheduleCommands(CompletionNames names)
 {
+    private static readonly HelpGroup[] s_setGroups =
+    [
+        new("Retention",
+        [
+            "--keep-last", "--keep-hourly", "--keep-daily", "--keep-weekly", "--keep-monthly",
+            "--keep-yearly",
+        ]),
+        new("Trial restore", ["--trial-restore", "--check", "--scratch"]),
+        new("Repository", ["--key-file", "--naming-key-file", "--credentials-file"]),
+    ];
+
     private readonly NamedScheduleOptions _named = new(names, isOfBackups: true);
 
     /// <summary>The command group.</summary>
     public Command Build() =>
-        new Command("schedule", "Have the cluster back volumes up regularly, and try a restore every month")
+        new Verb("schedule", "Back up volumes regularly",
+            "A schedule can also test a restore every month.")
         {
             Set(), Show(), _named.List(),
             _named.Clear(
-                "End a schedule, and stop its running work; its backups stay",
+                "End a schedule and its running work, but keep its backups",
                 (session, volume) => ChangeAsync(session, volume, schedule: null)),
         }.AsksDaemon();
 
@@ -71,8 +84,11 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
     private Command Set()
     {
         var options = new BackupScheduleOptions();
-        var command = new Command("set",
-            "Set a whole schedule. This node runs it while it can, and makes the first backup at once")
+        var command = new Verb("set", "Create or replace a backup schedule",
+            "The options replace the whole schedule. This node makes the first backup at once, and runs " +
+            "the schedule for as long as it is able to.",
+            examples: ["backup schedule set /mnt/backup db --at 03:30 --keep-daily 7"],
+            groups: s_setGroups)
         {
             RepositoryOptions.Repository,
         };
@@ -85,8 +101,11 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
     private Command Show()
     {
         Argument<string> volume = names.Volume();
-        return new Command("show", "Show a volume's schedules, and how its last backups went") { volume }
-            .Runs(async session =>
+        return new Verb("show", "Show a volume's backup schedules and their results",
+            examples: ["backup schedule show db"])
+        {
+            volume,
+        }.Runs(async session =>
             {
                 VolumeView found = await session.Cluster.CallAsync(
                     VolumeApi.Volume.For(session.Value(volume)), session.Ended);

@@ -10,14 +10,14 @@ namespace Ublk.Cli.Backup;
 internal sealed class BackupScheduleOptions
 {
     private readonly Option<Period?> _every = AdminVerb.WordOption<Period>(
-        "--every", "How often (default: day); a week begins on Monday, and a month on its first");
+        "--every", "How often (default: day); a week begins on Monday, and a month on its first day");
 
     private readonly Option<int> _hourly = Count("--keep-hourly", "one backup for each of the last N hours");
     private readonly Option<int> _yearly = Count("--keep-yearly", "one backup for each of the last N years");
 
     private readonly Option<string> _at = new("--at")
     {
-        Description = "Time of day in UTC; of an hourly schedule only the minutes count",
+        Description = "Time of day in UTC; an hourly schedule uses only the minutes",
         HelpName = "HH:MM", DefaultValueFactory = _ => "02:00",
     };
 
@@ -31,7 +31,7 @@ internal sealed class BackupScheduleOptions
 
     private readonly Option<bool> _freeze = new("--freeze")
     {
-        Description = "Have the volume hook freeze the filesystem around the cut",
+        Description = "Have the volume hook freeze the filesystem while the snapshot is taken",
     };
 
     private readonly Option<bool> _trial = new("--trial-restore")

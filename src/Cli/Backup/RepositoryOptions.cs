@@ -42,11 +42,11 @@ internal static class RepositoryOptions
     };
 
     /// <summary>Refuses options that contradict each other.</summary>
-    public static void RefuseIf(bool isWrong, string message)
+    public static void RefuseIf(bool isWrong, string problem, string? advice = null)
     {
         if (isWrong)
         {
-            throw new CommandException(ExitCode.Usage, message);
+            throw new CommandException(ExitCode.Usage, problem, advice);
         }
     }
 }

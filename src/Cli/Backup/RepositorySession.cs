@@ -60,8 +60,9 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
         catch (CommandException missing) when (missing.Code == ExitCode.NotFound && !Path.Exists(Address) &&
             !Address.Contains('/', StringComparison.Ordinal))
         {
-            throw new CommandException(missing.Code, $"there is no repository '{Address}' here; the " +
-                "repository comes first, then the volume, and 'qublk backup init REPO' makes one");
+            throw new CommandException(missing.Code,
+                $"there is no repository '{Address}' here",
+                "the repository comes first, then the volume, and 'qublk backup init REPO' makes one");
         }
     }
 

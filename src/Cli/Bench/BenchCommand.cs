@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
 using System.Runtime.InteropServices;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 
@@ -64,9 +65,10 @@ internal sealed class BenchCommand(CompletionNames names)
         Description = "Write even if the volume holds data; DESTROYS the data in the span",
     };
 
-    public Command Build() => new Command("bench",
-        "Measure a volume, compare it with this node's disk and the network, and say what limits it; " +
-        "writes only to an empty volume that nobody uses")
+    public Command Build() => new Verb("bench", "Measure a volume's speed and find what limits it",
+        "The command compares the volume with this node's disk and the network. By default, it writes only " +
+        "to an empty volume that is not in use.",
+        examples: ["bench db --read-only", "bench scratch --sizes 4K --depths 32 --seconds 10"])
     {
         _name, _sizes, _depths, _seconds, _span, _readOnly, _overwrite, AdminVerb.Yes,
     }.AsksDaemon().Runs(RunAsync);

@@ -164,7 +164,15 @@ internal sealed class NbdBenchPort : IBenchPort, IRingCompletion
                 return false;
             }
 
-            _dataLeft = !isHead ? _dataLeft - taken : error == 0 ? dataBytes : 0;
+            if (isHead)
+            {
+                _dataLeft = error == 0 ? dataBytes : 0;
+            }
+            else
+            {
+                _dataLeft -= taken;
+            }
+
             if (_dataLeft == 0)
             {
                 _replyLength = 0;

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 
 namespace Ublk.Cli.Capture;
@@ -16,17 +17,17 @@ internal static class WireCommands
     /// <summary>The command group.</summary>
     public static Command Build()
     {
-        var wire = new Command("wire", "The protocol between nodes: read a captured stream");
+        var wire = new Command("wire", "Decode captured traffic between nodes");
         wire.Subcommands.Add(Decode());
         return wire;
     }
 
-    private static Command Decode()
+    private static Verb Decode()
     {
-        var command = new Command("decode",
-            "Print the messages of a captured stream, one per line: offset, kind, fields, payload length " +
-            "and whether its checksum matches (exit code 7: invalid or truncated message; earlier " +
-            "messages are printed)");
+        var command = new Verb("decode", "Print the messages of a captured stream",
+            "Each line shows a message's offset, kind, fields and payload length, and whether its checksum " +
+            "matches. At an invalid or truncated message, the command stops with exit code 7.",
+            examples: ["wire decode capture.bin"]);
         command.Arguments.Add(s_file);
         command.Run((parse, output) =>
         {
@@ -47,7 +48,8 @@ internal static class WireCommands
     {
         if (Directory.Exists(file))
         {
-            throw new CommandException(ExitCode.BadImage, $"{file} is a directory; name a captured stream");
+            throw new CommandException(
+                ExitCode.BadImage, $"{file} is a directory", "name a captured stream");
         }
 
         try

@@ -29,11 +29,14 @@ internal sealed class ClassOptions
             }
 
             // The parser's own message speaks of options and of .NET types.
-            throw RequestRules.Wrong(
-                parameters.FirstOrDefault(one => Parse([one]).Errors.Count > 0) is (string key, string value)
-                    ? $"the parameter {key} of the class cannot be '{value}'; " +
-                        "see 'qublk volume create --help'"
-                    : $"the parameters of the class are wrong: {error.Message}");
+            if (parameters.FirstOrDefault(one => Parse([one]).Errors.Count > 0) is (string key, string value))
+            {
+                throw RequestRules.Wrong(
+                    $"the parameter {key} of the class cannot be '{value}'",
+                    "see 'qublk volume create --help'");
+            }
+
+            throw RequestRules.Wrong($"the parameters of the class are wrong: {error.Message}");
         }
     }
 
@@ -47,7 +50,7 @@ internal sealed class ClassOptions
         string[] values = key == Node ? value.Split(',') : [value];
         return known.Contains(key) && !values.Any(string.IsNullOrWhiteSpace)
             ? values.Select(one => $"--{key}={one.Trim()}")
-            : throw RequestRules.Wrong($"the class has the unknown or empty parameter '{key}'; use " +
-                $"csi.storage.k8s.io/fstype, shared, encryption, {string.Join(", ", known)}");
+            : throw RequestRules.Wrong($"the class has the unknown or empty parameter '{key}'",
+                $"use csi.storage.k8s.io/fstype, shared, encryption, {string.Join(", ", known)}");
     }
 }

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Microsoft.Extensions.Logging;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
@@ -21,7 +22,8 @@ internal static class CsiCommands
         CustomParser = result => result.Tokens[0].Value.Replace(Scheme, "", StringComparison.Ordinal),
     };
 
-    public static Command Build() => new("csi", "Run a part of the driver for Kubernetes, as its chart does")
+    public static Command Build() => new Verb("csi", "Run a part of the Kubernetes driver",
+        "The pods of the Helm chart run these commands.")
     {
         AdminVerb.Socket, Node(), Controller(), Daemon(), Probe(),
     };
@@ -32,7 +34,8 @@ internal static class CsiCommands
         {
             Description = "Register with the kubelet that has this directory", HelpName = "DIR",
         };
-        var command = new Command("node", "Attach, format and mount volumes for the pods of this host")
+        var command = new Verb("node", "Attach, format and mount volumes for the pods of this host",
+            examples: ["csi node --endpoint /csi/csi.sock --kubelet /var/lib/kubelet"])
         {
             s_endpoint, kubelet,
         };
@@ -51,7 +54,8 @@ internal static class CsiCommands
         {
             Description = "Leave provisioning, growth and snapshots to the standard sidecars at --endpoint",
         };
-        var command = new Command("controller", "Make volumes for claims, and replace the pods of dead nodes")
+        var command = new Verb("controller", "Create volumes for claims, and replace pods of failed nodes",
+            examples: ["csi controller --release storage"])
         {
             s_endpoint, release, sidecars,
         };
@@ -68,7 +72,13 @@ internal static class CsiCommands
             node = Required("--node", "NAME", "The name of this node in Kubernetes"),
             address = Required("--address", "HOST", "Where the other nodes reach this one"),
             domain = Required("--domain-label", "LABEL", "The label of a Node with its failure domain");
-        var command = new Command("daemon", "Run 'qublk serve' in a pod, restart it, and join the cluster")
+        var command = new Verb("daemon", "Run the daemon in a pod, and join the cluster",
+            "The command starts 'qublk serve', and restarts it when it ends.",
+            examples:
+            [
+                "csi daemon --secret cluster --node alpha --address 10.0.0.1 --domain-label " +
+                    "topology.kubernetes.io/zone",
+            ])
         {
             secret, node, address, domain,
         };

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 
@@ -10,7 +11,7 @@ internal sealed class DiskCommands(CompletionNames names)
     private const string None = "-";
 
     public Command Build() =>
-        new Command("disk", "Disks: add, list, drain and remove the filesystems that hold replicas")
+        new Command("disk", "Manage the disks that hold replicas")
         {
             Add(), List(), Drain(), Remove(),
         }.AsksDaemon();
@@ -27,17 +28,21 @@ internal sealed class DiskCommands(CompletionNames names)
                 "line in /etc/fstab",
         };
         var name =
-            new Option<string?>("--name") { Description = "Its name (default: the last part of PATH)" };
+            new Option<string?>("--name") { Description = "Name of the disk (default: the last part of " +
+                "PATH)" };
         var diskClass = new Option<string?>("--class")
         {
-            Description = "Its kind, such as nvme, for 'volume create --class'; or none", HelpName = "NAME",
+            Description = "Class of the disk, such as nvme, for 'volume create --class'; or none",
+            HelpName = "NAME",
         };
         var mount = new Option<string?>("--mount-at")
         {
             Description = $"Where a device is mounted (default: {BlankDevice.MountRoot}/NAME)",
             HelpName = "DIR",
         };
-        return new Command("add", "Add a disk to this node; or set the class of one, and end its drain")
+        return new Verb("add", "Add a disk to this node",
+            "If the node has the disk already, the command sets its class and ends its drain.",
+            examples: ["disk add /mnt/nvme1 --class nvme"])
         {
             path, name, diskClass, mount,
         }.Changes(session => AddAsync(session, session.Value(mount), new DiskRequest
@@ -73,7 +78,11 @@ internal sealed class DiskCommands(CompletionNames names)
     private Command List()
     {
         Option<string?> node = names.NodeOption("Only the disks of this node");
-        return new Command("list", "List the nodes' disks") { node }.Runs(async session => session.Answer(
+        return new Verb("list", "List the nodes' disks",
+            examples: ["disk list --node beta"])
+        {
+            node,
+        }.Runs(async session => session.Answer(
             session.Value(node) is { } one ? await DisksOfAsync(session, one)
                 : [.. (await session.Cluster.CallAsync(NodeApi.Nodes, session.Ended)).SelectMany(DisksOf)],
             AdminJson.Default.IReadOnlyListDiskView, Show));
@@ -82,7 +91,9 @@ internal sealed class DiskCommands(CompletionNames names)
     private Command Drain()
     {
         (Argument<string> name, Option<string?> node) = Naming();
-        return new Command("drain", "Move all replicas off a disk, and place no new ones on it")
+        return new Verb("drain", "Move all replicas off a disk",
+            "The cluster places no new replicas on the disk.",
+            examples: ["disk drain nvme1 --node beta"])
         {
             name, node, AdminVerb.DropSnapshots,
         }.Changes(async session =>
@@ -107,7 +118,9 @@ internal sealed class DiskCommands(CompletionNames names)
     private Command Remove()
     {
         (Argument<string> name, Option<string?> node) = Naming();
-        return new Command("remove", "Stop using a disk that has no replicas; it stays mounted")
+        return new Verb("remove", "Stop using a disk that has no replicas",
+            "The disk stays mounted.",
+            examples: ["disk remove nvme1 --node beta"])
         {
             name, node, Idempotency.IfExists,
         }.Changes(async session =>
@@ -124,7 +137,7 @@ internal sealed class DiskCommands(CompletionNames names)
 
     private (Argument<string>, Option<string?>) Naming() => (
         new Argument<string>("NAME") { Description = "Name of the disk" },
-        names.NodeOption("The node that has it (default: this node)"));
+        names.NodeOption("The node that has the disk (default: this node)"));
 
     private static async Task<string> OwnerAsync(AdminSession session, string? node) => node ??
         (session.Cluster.IsRemote ? throw RequestRules.Wrong("name the disk's node with --node")

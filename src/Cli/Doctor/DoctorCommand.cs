@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
@@ -21,8 +22,8 @@ internal static class DoctorCommand
     // The default keeps the exit code's meaning for scripts that go on to attach a device.
     private static readonly Option<string[]> s_need = new Option<string[]>("--need")
     {
-        Description = "A capability that must work for exit code 0; may be repeated. On a running " +
-            "witness the default is witness",
+        Description = "A capability that must work for exit code 0; may be repeated (default: ublk, or " +
+            "witness on a running witness)",
         DefaultValueFactory = _ => [HostReport.Devices],
     }.AcceptOnlyFromAmong(HostReport.Names);
 
@@ -42,9 +43,10 @@ internal static class DoctorCommand
     /// <summary>The command.</summary>
     public static Command Build()
     {
-        var command = new Command("doctor",
-            "Report what works on this host, what is missing, and how to fix it (exit code 0: what " +
-            "--need names works, 3: it does not)")
+        var command = new Verb("doctor", "Check whether this host is ready",
+            "The report says what works, what is missing, and how to fix it. The exit code is 0 if all " +
+            "that --need names works, and 3 if it does not.",
+            examples: ["doctor", "doctor --need node --data /var/lib/qublk"])
         {
             s_data, s_need, s_powerCut, s_afterPowerCut,
         };
@@ -76,15 +78,8 @@ internal static class DoctorCommand
         string[] needed = own is { IsWitness: true } && parse.GetResult(s_need) is not { Implicit: false }
             ? [HostReport.Witness] : parse.GetValue(s_need)!;
         bool isWitness = needed.Contains(HostReport.Witness, StringComparer.Ordinal);
-        HostReport report = HostReport.Of(
-            checks,
-            parse.GetValue(s_data) is { } directory ? DiskProbe.Run(directory, TimeProvider.System)
-                : !isWitness ? []
-                : [new("disk", CheckReport.Warning, "not checked, though it is all that a witness needs",
-                    "name the data directory: qublk doctor --need witness --data /var/lib/qublk")],
-            isWitness);
-        string[] missing = [.. needed.Except(
-            report.Capabilities.Where(one => one.Works).Select(one => one.Name), StringComparer.Ordinal)];
+        HostReport report = HostReport.Of(checks, CheckDisk(parse.GetValue(s_data), isWitness), isWitness);
+        string[] missing = report.MissingOf(needed);
         if (output.IsJson)
         {
             output.Text(JsonSerializer.Serialize(report, ReportJson.Default.HostReport));
@@ -92,9 +87,26 @@ internal static class DoctorCommand
         else
         {
             Print(report, missing);
+            output.Say(report.ReadinessFor(needed));
         }
 
         return (int)(missing.Length == 0 ? ExitCode.Success : ExitCode.Unsupported);
+    }
+
+    private static IReadOnlyList<CheckReport> CheckDisk(string? directory, bool isWitness)
+    {
+        if (directory is not null)
+        {
+            return DiskProbe.Run(directory, TimeProvider.System);
+        }
+
+        if (!isWitness)
+        {
+            return [];
+        }
+
+        return [new("disk", CheckReport.Warning, "not checked, though it is all that a witness needs",
+            "name the data directory: qublk doctor --need witness --data /var/lib/qublk")];
     }
 
     private static int AfterPowerCut(string directory, long last, Output output)

@@ -83,11 +83,13 @@ internal static class HostChecks
         catch (SystemCallException exception)
         {
             string disabled = Read("/proc/sys/kernel/io_uring_disabled");
-            string advice = disabled is "1" or "2"
-                ? "io_uring is switched off: sysctl -w kernel.io_uring_disabled=0"
-                : exception.Number == Errno.ENOSYS
-                    ? "use Linux 6.1 or later with CONFIG_IO_URING, and a container profile that allows it"
-                    : "a container profile (seccomp) may forbid io_uring_setup; allow it";
+            string advice = (disabled, exception.Number) switch
+            {
+                ("1" or "2", _) => "io_uring is switched off: sysctl -w kernel.io_uring_disabled=0",
+                (_, Errno.ENOSYS) =>
+                    "use Linux 6.1 or later with CONFIG_IO_URING, and a container profile that allows it",
+                _ => "a container profile (seccomp) may forbid io_uring_setup; allow it",
+            };
             checks.Add(new("io_uring", Failed, exception.Message, advice));
             return false;
         }

@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.Node.Hosting;
 
 namespace Ublk.Cli.Doctor;
@@ -39,8 +40,7 @@ internal sealed record HostReport(
         bool hasDevices = Passed(HostChecks.Device);
         bool hasZeroCopy = hasDevices && Passed(HostChecks.ZeroCopy);
         return new HostReport(
-            hasZeroCopy ? "full" : hasDevices ? "copying" : connects ? NbdOnly
-                : isWitness && failed.Length == 0 ? "witness-only" : "unusable",
+            VerdictOf(hasZeroCopy, hasDevices, connects, isWitness && failed.Length == 0),
             [.. host, .. disk],
             [
                 new("node", connects && Array.TrueForAll(failed, check => check.Name != DiskProbe.Filesystem),
@@ -57,5 +57,47 @@ internal sealed record HostReport(
                 new(Witness, failed.Length == 0, "any",
                     "only vote on the metadata; needs neither io_uring nor ublk"),
             ]);
+    }
+
+    /// <summary>Those of the needed capabilities that do not work. They decide the exit code.</summary>
+    public string[] MissingOf(string[] needed) => [.. needed.Except(
+        Capabilities.Where(one => one.Works).Select(one => one.Name), StringComparer.Ordinal)];
+
+    /// <summary>The sentence that says whether the host has the needed capabilities.</summary>
+    public string ReadinessFor(string[] needed)
+    {
+        if (MissingOf(needed) is [_, ..] missing)
+        {
+            return $"This host is not ready to {Phrase.Or([.. missing.Select(PurposeOf)])}.";
+        }
+
+        // The witness capability depends on all checks of the disk, and on nothing else.
+        string warning = MissingOf([Witness]) is [] ? "" : ", but its disk has failed a check";
+        string purposes = Phrase.And(needed.Distinct(StringComparer.Ordinal).Select(PurposeOf));
+        return $"This host is ready to {purposes}{warning}.";
+    }
+
+    private string PurposeOf(string capability) => capability switch
+    {
+        "node" => "hold replicas",
+        "nbd" => "serve volumes over NBD",
+        Devices => "serve volumes as block devices",
+        Witness => "be a witness",
+        _ => Capabilities.First(one => one.Name == capability).Description,
+    };
+
+    private static string VerdictOf(bool hasZeroCopy, bool hasDevices, bool connects, bool canWitness)
+    {
+        if (hasDevices)
+        {
+            return hasZeroCopy ? "full" : "copying";
+        }
+
+        if (connects)
+        {
+            return NbdOnly;
+        }
+
+        return canWitness ? "witness-only" : "unusable";
     }
 }

@@ -28,13 +28,23 @@ internal static class NodeCheck
     }
 
     /// <summary>Checks the renewal of a node's certificate; null if nothing is known of that.</summary>
-    public static CheckReport? CertificateOf(NodeView? own) => own?.CertificateExpiresAt is not { } end ? null
-        : own.CertificateProblem is { } problem
-        ? new CheckReport("certificate", CheckReport.Warning,
-            $"the certificate of node {own.Name} expires on {ClockGap.Text(end)} and cannot " +
-            $"be renewed: {problem}",
-            "check that the metadata voters are reachable: qublk node list")
-        : new CheckReport("certificate", CheckReport.Ok,
+    public static CheckReport? CertificateOf(NodeView? own)
+    {
+        if (own?.CertificateExpiresAt is not { } end)
+        {
+            return null;
+        }
+
+        if (own.CertificateProblem is { } problem)
+        {
+            return new CheckReport("certificate", CheckReport.Warning,
+                $"the certificate of node {own.Name} expires on {ClockGap.Text(end)} and cannot " +
+                $"be renewed: {problem}",
+                "check that the metadata voters are reachable: qublk node list");
+        }
+
+        return new CheckReport("certificate", CheckReport.Ok,
             $"the certificate of node {own.Name} is valid until {ClockGap.Text(end)} and " +
             "is renewed automatically", null);
+    }
 }

@@ -28,7 +28,8 @@ internal static class PowerCutTrial
         if (File.Exists(path))
         {
             throw new CommandException(ExitCode.Busy,
-                $"{path} is from an earlier test; check it with --after-power-cut NUMBER, or delete it");
+                $"{path} is from an earlier test",
+                "check it with --after-power-cut NUMBER, or delete it");
         }
 
         await File.WriteAllBytesAsync(path, new byte[Blocks * BlockBytes], CancellationToken.None);

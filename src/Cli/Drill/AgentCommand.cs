@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Admin;
@@ -18,8 +19,9 @@ internal static class AgentCommand
         {
             Description = $"The daemon's configuration file (default: {NodeSettings.DefaultConfiguration})",
         };
-        var command = new Command("agent",
-            "Run this host's drill agent, as qublk-drill.service does. It reads the daemon's settings")
+        var command = new Verb("agent", "Run this host's drill agent",
+            "qublk-drill.service runs this command. The agent reads the daemon's settings.",
+            examples: ["drill agent --config /etc/qublk/qublk.json"])
         {
             config,
         };
@@ -33,8 +35,9 @@ internal static class AgentCommand
     {
         if (settings.Drills == DrillConsent.Off)
         {
-            throw new CommandException(ExitCode.Usage, "this node's settings allow no drills; set " +
-                $"\"drills\" to \"volume\" or \"node\" in {NodeSettings.DefaultConfiguration}");
+            throw new CommandException(ExitCode.Usage,
+                "this node's settings allow no drills",
+                $"set \"drills\" to \"volume\" or \"node\" in {NodeSettings.DefaultConfiguration}");
         }
 
         using var signals = new SignalInbox(PosixSignal.SIGINT, PosixSignal.SIGTERM);

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Cli.Volume;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
@@ -13,7 +14,8 @@ namespace Ublk.Cli.Drill;
 internal static class DrillCommands
 {
     public static Command Build(CompletionNames names) =>
-        new Command("drill", "Prove that the cluster survives a fault, and keep the proof")
+        new Verb("drill", "Test that the cluster survives a fault",
+            "A drill causes a fault, checks the result, and keeps a signed report.")
         {
             Plan(names), ScenarioCommands.List(), ScenarioCommands.Show(), new DrillRunCommand(names).Build(),
             Status(), Stop(), Allow(), Clean(), ReportCommands.Report(), ReportCommands.Verify(),
@@ -27,9 +29,10 @@ internal static class DrillCommands
             Description = "Ask about this node only", HelpName = "NODE",
         };
         without.CompletionSources.Add(_ => names.Nodes);
-        return new Command("plan",
-            "Show what would happen to each volume if a node or a disk died now; changes nothing. Exit " +
-            "code 10 unless every volume stays writable or fails over by itself")
+        return new Verb("plan", "Show what would happen if a node or a disk failed now",
+            "The command changes nothing. The exit code is 10 unless every volume would stay writable or " +
+            "fail over by itself.",
+            examples: ["drill plan --without gamma"])
         {
             without,
         }.Runs(async session =>
@@ -48,9 +51,12 @@ internal static class DrillCommands
     private static Command Stop()
     {
         var all = new Option<bool>("--all") { Description = "Also forbid new drills, until 'drill allow'" };
-        return new Command("stop",
-            "End the fault and abort the drill. On the node that the fault hits, this works without its " +
-            "daemon and without the network") { all }.Changes(async session =>
+        return new Verb("stop", "End the fault and abort the drill",
+            "On the node that has the fault, the command works without the daemon and without the network.",
+            examples: ["drill stop", "drill stop --all"])
+        {
+            all,
+        }.Changes(async session =>
         {
             var stop = new DrillStop(session.Value(all));
             bool hasAgent = !session.Cluster.IsRemote && await StopAgentAsync(session, stop);
@@ -109,7 +115,8 @@ internal static class DrillCommands
     }
 
     private static Command Allow() =>
-        new Command("allow", "Allow drills again after 'drill stop --all'").Changes(async session =>
+        new Verb("allow", "Allow drills again after 'drill stop --all'",
+            examples: ["drill allow"]).Changes(async session =>
         {
             DrillsView? before =
                 await session.BeforeAsync(() => session.Cluster.CallAsync(DrillApi.Drills, session.Ended));
@@ -120,7 +127,9 @@ internal static class DrillCommands
         });
 
     private static Command Clean() =>
-        new Command("clean", "Delete the drill volume that a failed drill has left; reports stay").Changes(
+        new Verb("clean", "Delete the test volume that a failed drill has left",
+            "The reports are kept.",
+            examples: ["drill clean"]).Changes(
             async session =>
             {
                 VolumeView? before = await session.BeforeAsync(DrillVolume.Name);

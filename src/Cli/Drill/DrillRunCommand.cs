@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Drills;
@@ -13,24 +14,33 @@ internal sealed class DrillRunCommand(CompletionNames names)
 {
     private const int UsualCheckSeconds = 600;
 
+    private static readonly HelpGroup[] s_runGroups =
+    [
+        new("Safety", ["--dry-run", "--confirm", "--accept-io-errors", "--abort-if", "--max-stall"]),
+        new("Measurement", ["--rate", "--steady", "--probe", "--check", "--max-recovery", "--max-resync"]),
+    ];
+
     private static readonly DrillRequest s_usual = new() { Scenario = "" };
     private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(500);
 
     private readonly Argument<string> _scenario = ScenarioCommands.Name();
-    private readonly Option<string?> _node = names.NodeOption("The node that the fault hits");
+    private readonly Option<string?> _node = names.NodeOption("The node on which to cause the fault");
     private readonly Option<string?> _volume =
-        Text("--volume", "NAME", "Drill on this volume too (level 2), or for site on this standby");
+        Text("--volume", "NAME", "Drill on this volume too (level 2), or on this standby in the scenario " +
+            "'site'");
     private readonly Option<string?> _confirm =
-        Text("--confirm", "NAME", "That volume or node again, as consent");
+        Text("--confirm", "NAME", "Confirm the drill by repeating the name of the volume or node");
     private readonly Option<string?> _reason = Text("--reason", "TEXT", "Why the drill runs, for the report");
     private readonly Option<string?> _abortIf = Text("--abort-if", "COMMAND",
         "Your health check, run here every 2 s; the drill is aborted if it fails or takes 5 s");
     private readonly Option<string?> _probe = Text("--probe", "COMMAND",
         "Like --abort-if, but its failures are only counted in the report");
     private readonly Option<string?> _check = Text("--check", "COMMAND",
-        "For site: your check, run here once; $1, $2 and so on are the clones' devices, or their NBD URIs");
+        "In the scenario 'site': your check, run here once; $1, $2 and so on are the clones' devices, or " +
+        "their NBD URIs");
     private readonly Option<long> _for = Time(
-        "--for", s_usual.Seconds, "How long the fault lasts; for site, how long the check may take, or 10m");
+        "--for", s_usual.Seconds,
+        "How long the fault lasts. In the scenario 'site', it limits the check, which otherwise gets 10m");
     private readonly Option<long> _steady = Time(
         "--steady", s_usual.SteadySeconds, "How long the load must be steady before the fault, and after it");
     private readonly Option<long> _maxStall = Time(
@@ -52,7 +62,8 @@ internal sealed class DrillRunCommand(CompletionNames names)
 
     private readonly Option<bool> _reset = new("--reset")
     {
-        Description = "End a link's fault by resetting its connections, instead of with late bytes",
+        Description = "End a link's fault by resetting its connections, instead of delivering the delayed " +
+            "bytes",
     };
 
     private readonly Option<bool> _dryRun = new("--dry-run")
@@ -63,8 +74,10 @@ internal sealed class DrillRunCommand(CompletionNames names)
     public Command Build()
     {
         _volume.CompletionSources.Add(_ => names.Volumes);
-        return new Command("run",
-            "Run a drill and show its verdict. Exit codes: 0 PASS, 10 FAIL, 11 INCONCLUSIVE, 6 refused")
+        return new Verb("run", "Run a drill and show its verdict",
+            "The exit code is 0 for PASS, 10 for FAIL, 11 for INCONCLUSIVE, and 6 if the drill is refused.",
+            examples: ["drill run fence", "drill run kill --node gamma --dry-run"],
+            groups: s_runGroups)
         {
             _scenario, _volume, _node, _for, _dryRun, _confirm, _accept, _reason, _abortIf, _probe, _check,
             _reset, _steady, _rate, _maxStall, _maxRecovery, _maxResync,
@@ -194,15 +207,20 @@ internal sealed class DrillRunCommand(CompletionNames names)
         if (view.Verdict is null)
         {
             throw new CommandException(ExitCode.Failure,
-                $"drill {view.Id} has no report; see 'qublk events --since 1h', then 'qublk drill clean'");
+                $"drill {view.Id} has no report",
+                "see 'qublk events --since 1h', then 'qublk drill clean'");
         }
 
         session.Output.Say($"\nreport: {view.Directory}/report.html\n");
         _ = session.Output.Answer(
             await ReportCommands.ReadAsync(session, view.Id), DrillReportJson.Default.DrillReport,
             ReportText.Show);
-        return (int)(view.Verdict == Verdict.Pass ? ExitCode.Success
-            : view.Verdict == Verdict.Fail ? ExitCode.DrillFailed : ExitCode.DrillInconclusive);
+        return view.Verdict switch
+        {
+            Verdict.Pass => (int)ExitCode.Success,
+            Verdict.Fail => (int)ExitCode.DrillFailed,
+            _ => (int)ExitCode.DrillInconclusive,
+        };
     }
 
     // Without this command nobody would run the operator's check.

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Drills;
@@ -17,13 +18,18 @@ internal static class ReportCommands
         };
         var html = new Option<string?>("--html")
         {
-            Description = "Write its page to a file", HelpName = "FILE",
+            Description = "Write the report as a web page to a file", HelpName = "FILE",
         };
         var to = new Option<string?>("--to")
         {
             Description = "Copy all its files to DIRECTORY/ID, for an auditor", HelpName = "DIRECTORY",
         };
-        return new Command("report", "Show a drill's report, from any node") { id, html, to }.Runs(
+        return new Verb("report", "Show a drill's report",
+            "The command works on any node.",
+            examples: ["drill report --html report.html"])
+        {
+            id, html, to,
+        }.Runs(
             async session =>
             {
                 string drill = session.Parse.GetValue(id) ?? await LastAsync(session);
@@ -57,8 +63,9 @@ internal static class ReportCommands
         {
             Description = "The cluster's authority.pem, from a source that you trust", HelpName = "FILE",
         };
-        return new Command("verify",
-            "Check the signature and files of reports; needs no daemon. Exit code 7 if anything was changed")
+        return new Verb("verify", "Check the signatures and files of reports",
+            "The command needs no daemon. The exit code is 7 if anything was changed.",
+            examples: ["drill verify reports --authority authority.pem"])
         {
             directory, authority,
         }.Runs(session =>
@@ -74,8 +81,12 @@ internal static class ReportCommands
     public static Command Compare()
     {
         var first = new Argument<string>("EARLIER") { Description = "A drill's ID or directory" };
-        var second = new Argument<string>("LATER") { Description = "Likewise" };
-        return new Command("compare", "Show the figures of two drills side by side") { first, second }.Runs(
+        var second = new Argument<string>("LATER") { Description = "The later drill's ID or directory" };
+        return new Verb("compare", "Show the figures of two drills side by side",
+            examples: ["drill compare reports/march reports/april"])
+        {
+            first, second,
+        }.Runs(
             async session => session.Output.Answer(
                 ReportFigures.Compare(
                     await FindAsync(session, session.Value(first)),
@@ -94,7 +105,7 @@ internal static class ReportCommands
     private static async Task<string> LastAsync(AdminSession session) =>
         (await session.Cluster.CallAsync(DrillApi.Drills, session.Ended)).Drills
             .LastOrDefault(drill => drill.Stage == DrillStage.Done)?.Id ??
-        throw new CommandException(ExitCode.NotFound, "no node has a report; see 'qublk drill status'");
+        throw new CommandException(ExitCode.NotFound, "no node has a report", "see 'qublk drill status'");
 
     private static async Task CopyAsync(AdminSession session, string drill, string file, string path)
     {

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json.Serialization;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.Node.Drills;
 
@@ -35,7 +36,11 @@ internal static class ScenarioCommands
     public static Command Show()
     {
         Argument<string> name = Name();
-        var command = new Command("show", "Show what a scenario does, needs and proves") { name };
+        var command = new Verb("show", "Show what a scenario does, needs and proves",
+            examples: ["drill show fence"])
+        {
+            name,
+        };
         return command.Runs(session => Task.FromResult(session.Output.Answer(
             ViewOf(Scenarios.Named(session.Value(name))), ScenarioJson.Default.ScenarioView, Print)));
     }
@@ -64,9 +69,12 @@ internal static class ScenarioCommands
         bool lasts = !scenario.IsOneAct && level > 0;
         string?[] needs =
         [
-            scenario.Harm == Harm.Site ? "the setting drills on this node; --volume and --check"
-                : level == 0 ? "the setting drills on this node, a voter"
-                : "the setting drills and the agent on every node",
+            (scenario.Harm, level) switch
+            {
+                (Harm.Site, _) => "the setting drills on this node; --volume and --check",
+                (_, 0) => "the setting drills on this node, a voter",
+                _ => "the setting drills and the agent on every node",
+            },
             scenario.LosesReplica ? "three nodes" : null,
             scenario.HitsNode ? "drills set to node on the target" : null,
             scenario.DropsPackets ? "nft there" : null,

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Audit;
@@ -44,9 +45,10 @@ internal sealed class EventsCommand(CompletionNames names)
     public Command Build()
     {
         _volume.CompletionSources.Add(_ => names.Volumes);
-        return new Command("events",
-            "Print events as they happen, until Ctrl-C, or those of the past; with --json, one object per " +
-            "line")
+        return new Verb("events", "Print new or past events",
+            "By default, the command prints events as they happen, until you press Ctrl-C. With --json, it " +
+            "prints one object per line.",
+            examples: ["events --follow", "events --since 2h --severity warning"])
         {
             _after, _since, _follow, _node, _volume, _severity, EventsTestCommand.Build(),
         }.AsksDaemon().Runs(RunAsync);
@@ -55,11 +57,15 @@ internal sealed class EventsCommand(CompletionNames names)
     private async Task<int> RunAsync(AdminSession session)
     {
         bool isAudit = session.Value(_since) > 0 || Follows(session);
-        if (isAudit ? session.Value(_after) is not null : session.Value(_node) is not null)
+        if (isAudit && session.Value(_after) is not null)
         {
-            throw new CommandException(ExitCode.Usage, isAudit
-                ? "--after counts this daemon's events; leave it out with --since, --follow or --cluster"
-                : "--node needs --since or --follow");
+            throw new CommandException(ExitCode.Usage,
+                "--after counts this daemon's events", "leave it out with --since, --follow or --cluster");
+        }
+
+        if (!isAudit && session.Value(_node) is not null)
+        {
+            throw new CommandException(ExitCode.Usage, "--node needs --since or --follow");
         }
 
         // The volume need not exist: its events outlast it.

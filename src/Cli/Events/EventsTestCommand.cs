@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Hosting;
@@ -21,8 +22,9 @@ internal static class EventsTestCommand
 
     public static Command Build()
     {
-        var command = new Command("test",
-            "Send a test event to each receiver of notifications, once, and print what it answers")
+        var command = new Verb("test", "Send a test event to each receiver of notifications",
+            "The command tries each receiver once, and prints its answer.",
+            examples: ["events test --notify https://alerts.example.com/hook"])
         {
             s_config, s_notify,
         };
@@ -38,8 +40,8 @@ internal static class EventsTestCommand
             if (receivers.Count == 0)
             {
                 throw new CommandException(ExitCode.Usage,
-                    "no receiver is set; add 'notify' to the configuration file, or name one: " +
-                    "qublk events test --notify URL");
+                    "no receiver is set",
+                    "add 'notify' to the configuration file, or name one: qublk events test --notify URL");
             }
 
             ReceiverTrial[] trials = await Task.WhenAll(receivers.Select(

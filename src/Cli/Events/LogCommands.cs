@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 
@@ -9,13 +10,14 @@ internal static class LogCommands
 {
     /// <summary>The command group.</summary>
     public static Command Build(CompletionNames names) =>
-        new Command("log", "The log of a running daemon") { Level(names) }.AsksDaemon();
+        new Command("log", "Control the log of a running daemon") { Level(names) }.AsksDaemon();
 
     private static Command Level(CompletionNames names)
     {
         var level = new Argument<string?>("LEVEL")
         {
-            Description = "The least severe records to log; leave it out to see the level",
+            Description = "The lowest severity to log: trace, debug, information, warning, error or " +
+                "critical. Leave it out to see the current level",
             Arity = ArgumentArity.ZeroOrOne,
         };
         level.CompletionSources.Add(ValueWords.Of<LogThreshold>());
@@ -26,9 +28,13 @@ internal static class LogCommands
             HelpName = "DURATION",
             CustomParser = ArgumentParsers.Duration,
         };
-        Option<string?> nodeName = names.NodeOption("The node whose log is meant (default: this one)");
-        return new Command("level", "Show or change how much a daemon logs") { level, duration, nodeName }
-            .Changes(async session =>
+        Option<string?> nodeName = names.NodeOption("The node whose log level to show or change (default: " +
+            "this one)");
+        return new Verb("level", "Show or change how much a daemon logs",
+            examples: ["log level debug --for 10m --node beta"])
+        {
+            level, duration, nodeName,
+        }.Changes(async session =>
             {
                 string? node = session.Value(nodeName);
                 Task<LogView> LookAsync() => session.Cluster.CallAsync(
@@ -59,6 +65,8 @@ internal static class LogCommands
         return ValueWords.Read<LogThreshold>(word) is { } level
             ? new LogChange(level, seconds == 0 ? null : seconds)
             : throw new CommandException(
-                ExitCode.Usage, $"'{word}' is not a log level; use {ValueWords.Of(typeof(LogThreshold))}");
+                ExitCode.Usage,
+                $"'{word}' is not a log level",
+                $"use {ValueWords.Of(typeof(LogThreshold))}");
     }
 }

@@ -27,35 +27,37 @@ internal sealed class SourceOptions(CompletionNames names)
 {
     private readonly Option<string?> _snapshot = new("--from")
     {
-        Description = "Make it a clone of a snapshot", HelpName = "VOLUME@NAME",
+        Description = "Create the volume as a clone of a snapshot", HelpName = "VOLUME@NAME",
     };
 
     private readonly Option<string?> _image = new("--from-image")
     {
-        Description = "Fill it from a file or block device of this host: raw, or through qemu-img",
+        Description = "Fill the volume from a file or block device of this host: raw, or through qemu-img",
         HelpName = "FILE",
     };
 
     private readonly Option<string?> _backup = new("--from-backup")
     {
-        Description = "Fill it from a backup: its name in 'backup list', or a volume's name for its newest",
+        Description = "Fill the volume from a backup: its name in 'backup list', or a volume's name for " +
+            "its newest",
         HelpName = "REPO:BACKUP",
     };
 
     private readonly Option<string?> _format = new("--format")
     {
-        Description = "Format of that image, whatever it looks like (default: by its signature, else raw)",
+        Description = "Format of the image (default: detected from its signature, else raw)",
     };
 
     private readonly Option<bool> _follow = new(ImageFiles.FollowOption)
     {
         Description = "Also read the files that the image names: backing files, data files, vmdk extents. " +
-            "An image from a stranger can name any file of this host",
+            "An untrusted image can name any file of this host",
     };
 
     private readonly Option<bool> _noSettings = new("--no-settings")
     {
-        Description = "Do not take the replicas, settings and labels that the backup has kept as defaults",
+        Description = "Ignore the number of replicas, the settings and the labels that are stored in the " +
+            "backup",
     };
 
     /// <summary>The options that name a source.</summary>
@@ -107,7 +109,8 @@ internal sealed class SourceOptions(CompletionNames names)
         if (colon < 1 || text[(colon + 1)..] is "" or ['/', ..])
         {
             throw new CommandException(ExitCode.Usage,
-                $"'{text}' is not a backup: use REPO:BACKUP; see 'qublk backup list REPO'");
+                $"'{text}' is not a backup: use REPO:BACKUP",
+                "see 'qublk backup list REPO'");
         }
 
         (string address, string backup) = (text[..colon], text[(colon + 1)..]);

@@ -111,5 +111,5 @@ internal sealed class DeviceOptions
     private static string LinkPath(string text) => !Path.Exists(text) || new FileInfo(text).LinkTarget is { }
         ? Path.GetFullPath(text)
         : throw new CommandException(
-            ExitCode.Busy, $"{text} exists and is not a symbolic link; give --link another path");
+            ExitCode.Busy, $"{text} exists and is not a symbolic link", "give --link another path");
 }

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using Ublk.Cli.Help;
 using Ublk.Frontend.Nbd;
 using Ublk.Local;
 using Ublk.Uring;
@@ -10,6 +11,13 @@ namespace Ublk.Cli.Local;
 internal static class ExportCommand
 {
     private const long DefaultMemory = 64L << 20;
+
+    private static readonly HelpGroup[] s_exportGroups =
+    [
+        new("TLS", ["--tls-cert", "--tls-key", "--tls-ca"]),
+        new("Mirror", ["--mirror", "--quorum", "--scrub-every", "--accept-rollback"]),
+        new("Performance", ["--direct", "--memory", "--cpu"]),
+    ];
 
     private static readonly Argument<string[]> s_images = new("IMAGE")
     {
@@ -62,10 +70,13 @@ internal static class ExportCommand
     /// <summary>The command.</summary>
     public static Command Build()
     {
-        var command = new Command("export",
-            "Serve raw images, or a mirror, to NBD clients (QEMU, libnbd, the kernel's nbd) until Ctrl-C. " +
-            "Needs no privileges except access to the images. Without TLS, anyone who can connect can " +
-            "access the images: a unix socket is protected by its directory, a TCP port is not protected");
+        var command = new Verb("export", "Serve raw images or a mirror to NBD clients",
+            "The command serves clients such as QEMU, libnbd and the kernel's nbd until you press Ctrl-C. " +
+            "It needs no privileges except access to the images. Without TLS, anyone who can connect can " +
+            "access the images: a unix socket is protected by its directory, but a TCP port is not " +
+            "protected.",
+            examples: ["local export disk.img --nbd /run/disk.sock --read-only"],
+            groups: s_exportGroups);
         command.Arguments.Add(s_images);
         s_nbd.AddTo(command);
         Option[] options =

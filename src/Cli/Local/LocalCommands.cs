@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.Frontend.Ublk;
 using Ublk.Local;
@@ -8,6 +9,25 @@ namespace Ublk.Cli.Local;
 /// <summary>The verbs for single, unreplicated images of this host.</summary>
 internal static class LocalCommands
 {
+    private static readonly HelpGroup[] s_attachGroups =
+    [
+        new("NBD", ["--nbd", "--nbd-name", "--tls-cert", "--tls-key", "--tls-ca"]),
+        new("Performance",
+        [
+            "--direct", "--depth", "--queues", "--loops", "--fetch-loops", "--write-copy", "--auto-buffers",
+            "--data-path", "--memory", "--cpu",
+        ]),
+    ];
+
+    private static readonly HelpGroup[] s_mirrorGroups =
+    [
+        new("NBD", ["--nbd", "--nbd-name", "--tls-cert", "--tls-key", "--tls-ca"]),
+        new("Performance",
+        [
+            "--direct", "--depth", "--fetch-loops", "--auto-buffers", "--data-path", "--memory", "--cpu",
+        ]),
+    ];
+
     private static readonly Argument<string> s_device = new("DEVICE")
     {
         Description = "Device number, /dev/ublkbN, or the path of an attached image (any image of a mirror)",
@@ -23,8 +43,8 @@ internal static class LocalCommands
     /// <summary>The command group.</summary>
     public static Command Build()
     {
-        var local = new Command("local",
-            "Serve single images or mirrors on this host, as block devices or over NBD");
+        var local = new Verb("local", "Serve images or mirrors without a cluster",
+            "This host serves them as block devices or over NBD.");
         local.Subcommands.Add(Attach());
         local.Subcommands.Add(Mirror());
         local.Subcommands.Add(ExportCommand.Build());
@@ -36,15 +56,21 @@ internal static class LocalCommands
         return local;
     }
 
-    private static Command Attach()
+    private static Verb Attach()
     {
         var options = new AttachOptions();
         var takeOver = new Option<bool>("--take-over")
         {
             Description = "If a device of this image is waiting for a server, take it over (for services)",
         };
-        var command = new Command("attach",
-            "Serve raw images (files or block devices) as /dev/ublkbN until Ctrl-C or detach");
+        var command = new Verb("attach", "Serve raw images as block devices",
+            "Each image appears as /dev/ublkbN until you press Ctrl-C or detach it.",
+            examples:
+            [
+                "local attach disk.img --background",
+                "local attach --target memory --size 1G",
+            ],
+            groups: s_attachGroups);
         options.AddTo(command);
         command.Options.Add(takeOver);
         AddBackground(command);
@@ -67,7 +93,7 @@ internal static class LocalCommands
         return command;
     }
 
-    private static Command Mirror()
+    private static Verb Mirror()
     {
         var options = new MirrorOptions();
         var takeOver = new Option<bool>("--take-over")
@@ -78,11 +104,13 @@ internal static class LocalCommands
         {
             Description = "If too few of the images exist, wait for them (for services)",
         };
-        var command = new Command("mirror",
-            "Serve a volume with several replicas on this host as /dev/ublkbN until Ctrl-C or detach. " +
-            "Create each replica with 'qublk replica format', using the same cluster and volume ids and a " +
-            "different replica number. The volume keeps running while a quorum of replicas is available, " +
-            "and a replica that comes back is brought up to date");
+        var command = new Verb("mirror", "Serve replicas on this host as one block device",
+            "The volume appears as /dev/ublkbN until you press Ctrl-C or detach it. Create each replica " +
+            "with 'qublk replica format', using the same cluster and volume ids and a different replica " +
+            "number. The volume keeps running while a quorum of replicas is available, and a replica that " +
+            "comes back is brought up to date.",
+            examples: ["local mirror /mnt/a/db.img /mnt/b/db.img /mnt/c/db.img --background"],
+            groups: s_mirrorGroups);
         options.AddTo(command);
         command.Options.Add(takeOver);
         command.Options.Add(wait);
@@ -133,7 +161,7 @@ internal static class LocalCommands
             .StartOnceAsync(output, wanted, mayTakeOver, InBackgroundAsync);
     }
 
-    private static Command Recover()
+    private static Verb Recover()
     {
         var devices = new Argument<string[]>("DEVICE")
         {
@@ -145,8 +173,10 @@ internal static class LocalCommands
             Description = "The device's image, if its state file is lost; for a mirror, repeat " +
                 "for each image",
         };
-        var command = new Command("recover",
-            "Take over devices whose serving process died or was stopped while they were in use")
+        var command = new Verb("recover", "Take over devices that have lost their serving process",
+            "A device waits for a new process if the old one died, or was stopped while the device was in " +
+            "use.",
+            examples: ["local recover --background"])
         {
             devices, image, s_background, Idempotency.IfExists,
         };
@@ -198,9 +228,13 @@ internal static class LocalCommands
         return command;
     }
 
-    private static Command Show()
+    private static Verb Show()
     {
-        var command = new Command("show", "Show one device and its counters") { s_device };
+        var command = new Verb("show", "Show one device and its counters",
+            examples: ["local show /dev/ublkb0"])
+        {
+            s_device,
+        };
         command.Run((parse, output) => Offline(operations =>
         {
             output.Device(operations.Show(operations.Resolve(parse.GetValue(s_device)!)));
@@ -209,7 +243,7 @@ internal static class LocalCommands
         return command;
     }
 
-    private static Command Resize()
+    private static Verb Resize()
     {
         var size = new Argument<long>("SIZE")
         {
@@ -220,8 +254,9 @@ internal static class LocalCommands
         {
             Description = "Allow a smaller size; data beyond the new end is lost",
         };
-        var command = new Command("resize",
-            "Change the size of an attached image, or make a mirror larger, while it is in use")
+        var command = new Verb("resize", "Resize an attached image, or make a mirror larger",
+            "The device can stay in use.",
+            examples: ["local resize /dev/ublkb0 20G"])
         {
             s_device, size, shrink,
         };
@@ -238,7 +273,7 @@ internal static class LocalCommands
         return command;
     }
 
-    private static Command Detach()
+    private static Verb Detach()
     {
         var force = new Option<bool>("--force")
         {
@@ -250,7 +285,8 @@ internal static class LocalCommands
             Description = s_device.Description,
             Arity = ArgumentArity.OneOrMore,
         };
-        var command = new Command("detach", "Remove devices served by any process")
+        var command = new Verb("detach", "Remove devices served by any process",
+            examples: ["local detach /dev/ublkb0"])
         {
             devices, force, Idempotency.IfExists,
         };

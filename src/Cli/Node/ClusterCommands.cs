@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
+using Ublk.Cli.Help;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 
@@ -10,9 +11,8 @@ namespace Ublk.Cli.Node;
 internal static class ClusterCommands
 {
     /// <summary>Shows the cluster's status.</summary>
-    public static Command Status() => new Command("status",
-        "Show an overview of the cluster: nodes, volumes and jobs").AsksDaemon().Runs(async session =>
-        session.Answer(
+    public static Command Status() => new Command("status", "Show the cluster's nodes, volumes and jobs")
+        .AsksDaemon().Runs(async session => session.Answer(
             await session.Cluster.CallAsync(ClusterApi.Status, session.Ended),
             AdminJson.Default.ClusterView, AdminTables.Status));
 
@@ -21,29 +21,64 @@ internal static class ClusterCommands
     {
         var overcommit = new Option<double>("--overcommit")
         {
-            Description = "How many times a disk's free space may be promised to volumes: 1 (no " +
+            Description = "How many times a disk's free space may be reserved for volumes: 1 (no " +
                 $"overcommit) to {ClusterRules.MaxOvercommit}, or a percentage such as 150%",
             HelpName = "FACTOR",
             Required = true,
             CustomParser = ParseFactor,
         };
-        return new Command("cluster", "Cluster-wide settings")
+        return new Command("cluster", "Change settings of the whole cluster")
         {
-            new Command("set", "Change cluster settings; existing volumes are not changed") { overcommit }
-                .Changes(session => SetAsync(session, new ClusterChange(session.Value(overcommit)))),
+            new Verb("set", "Change settings of the whole cluster",
+                "Existing volumes are not changed.",
+                examples: ["cluster set --overcommit 150%"])
+            {
+                overcommit,
+            }.Changes(session => SetAsync(session, new ClusterChange(session.Value(overcommit)))),
         }.AsksDaemon();
     }
 
-    /// <summary>Watches a job.</summary>
+    /// <summary>Watches a job, or lists the jobs.</summary>
     public static Command Job()
     {
-        var id = new Argument<ulong>("ID") { Description = "Number of the job" };
-        return new Command("job",
-            "Watch a job until it ends, and exit with the job's exit code") { id }
-            .AsksDaemon().BeginsWork().Runs(async session => await session.FollowAsync(
-                await session.Cluster.CallAsync(
-                    ClusterApi.Job.For(session.Value(id)).Since(0), session.Ended),
-                isChanged: null));
+        // The parser would demand a required argument before 'list' too.
+        var id = new Argument<ulong>("ID")
+        {
+            Description = "Number of the job", Arity = ArgumentArity.ZeroOrOne,
+        };
+        var job = new Verb("job", "List background jobs, or watch one until it ends",
+            "With an ID, the command shows the job's progress, and exits with the job's exit code.",
+            examples: ["job list", "job 4 --timeout 10m"])
+        {
+            id, ListJobs(id),
+        };
+        job.Validators.Add(result =>
+        {
+            if (result.GetResult(id) is not { Tokens.Count: > 0 } &&
+                !result.Children.OfType<CommandResult>().Any())
+            {
+                result.AddError("Required argument 'ID' missing for command: 'job'");
+            }
+        });
+        return job.AsksDaemon().BeginsWork().Runs(async session => await session.FollowAsync(
+            await session.Cluster.CallAsync(ClusterApi.Job.For(session.Value(id)).Since(0), session.Ended),
+            isChanged: null));
+    }
+
+    private static Command ListJobs(Argument<ulong> id)
+    {
+        var list = new Verb("list", "List the running and recently finished jobs",
+            examples: ["job list --json"]);
+        list.Validators.Add(result =>
+        {
+            if (result.GetResult(id) is { Tokens.Count: > 0 })
+            {
+                result.AddError("give either a job's ID or 'list'");
+            }
+        });
+        return list.Runs(async session => session.Answer(
+            (await session.Cluster.CallAsync(ClusterApi.Status, session.Ended)).Jobs,
+            AdminJson.Default.IReadOnlyListJobView, AdminTables.JobList));
     }
 
     private static async Task<int> SetAsync(AdminSession session, ClusterChange change)

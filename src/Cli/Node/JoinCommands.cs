@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Cli.Backup;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
@@ -45,7 +46,8 @@ internal sealed class JoinCommands
     public Command Init()
     {
         Option<string?> address = Address(isRequired: true);
-        return new Command("init", "Create a cluster with this node as its first node")
+        return new Verb("init", "Create a cluster with this node as its first node",
+            examples: ["node init --address 10.0.0.1"])
         {
             address, _dataAddress, _name, _domain, Idempotency.IfNotExists,
         }.Changes(session => BeginAsync(session, RequestOf(session, address)));
@@ -70,7 +72,12 @@ internal sealed class JoinCommands
                 "replica and serve no volume",
         };
         Option<string?> address = Address(isRequired: false);
-        var command = new Command("join", "Join this node to a cluster")
+        var command = new Verb("join", "Join this node to a cluster",
+            examples:
+            [
+                "node join - --address 10.0.0.2 < token.txt",
+                "node join - --address 10.0.0.3 --witness < token.txt",
+            ])
         {
             token, address, _dataAddress, _name, _domain, replaces, witness, Idempotency.IfNotExists,
         };
@@ -104,7 +111,8 @@ internal sealed class JoinCommands
             {
                 throw new CommandException(
                     ExitCode.Failure,
-                    $"{node.Name} has joined, but has replaced no node; see 'qublk status'");
+                    $"{node.Name} has joined, but has replaced no node",
+                    "see 'qublk status'");
             }
         }
 
@@ -171,14 +179,26 @@ internal sealed class JoinCommands
     private static string Role(bool isWitness) => isWitness ? "witness" : "data";
 
     // From three nodes on, the metadata survives the loss of one only when three of them keep it.
-    private static string? LackOf(ClusterView cluster, bool isWitness) =>
-        cluster.Leader is null ? "the metadata has no leader yet"
-        : isWitness && cluster.Nodes.Count(node => node.IsVoter) == UsualVoters &&
-            !cluster.Nodes.Any(node => node is { IsWitness: true, IsVoter: true })
-        ? "the witness does not vote yet"
-        : cluster.Nodes.Count(node => node.IsVoter) < UsualVoters && UsualVoters <=
-            cluster.Nodes.Count(node => node is { IsReachable: true, Standing: NodeStanding.Active })
-        ? $"fewer than {UsualVoters} nodes keep the metadata yet" : null;
+    private static string? LackOf(ClusterView cluster, bool isWitness)
+    {
+        if (cluster.Leader is null)
+        {
+            return "the metadata has no leader yet";
+        }
+
+        int voters = cluster.Nodes.Count(node => node.IsVoter);
+        if (isWitness && voters == UsualVoters &&
+            !cluster.Nodes.Any(node => node is { IsWitness: true, IsVoter: true }))
+        {
+            return "the witness does not vote yet";
+        }
+
+        int active =
+            cluster.Nodes.Count(node => node is { IsReachable: true, Standing: NodeStanding.Active });
+        return voters < UsualVoters && active >= UsualVoters
+            ? $"fewer than {UsualVoters} nodes keep the metadata yet"
+            : null;
+    }
 
     private NodeRequest RequestOf(AdminSession session, Option<string?> address) => new()
     {

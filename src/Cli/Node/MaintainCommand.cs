@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -20,9 +21,10 @@ internal static class MaintainCommand
         {
             Description = "Begin even if the node's absence would stop a volume or the metadata",
         };
-        return new Command("maintain",
-            "Prepare a node for a reboot or repair: move its attached volumes away, place nothing new on " +
-            "it, and do not rebuild its replicas elsewhere while it is away")
+        return new Verb("maintain", "Prepare a node for a reboot or repair",
+            "The cluster moves the node's attached volumes away and places nothing new on it. While the " +
+            "node is down, its replicas are not rebuilt elsewhere.",
+            examples: ["node maintain beta", "node maintain beta --end"])
         {
             name, end, force,
         }.Changes(session => (session.Value(end), session.Value(force)) switch

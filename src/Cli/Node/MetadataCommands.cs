@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
@@ -37,17 +38,18 @@ internal static class MetadataCommands
     };
 
     /// <summary>The command.</summary>
-    public static Command Build() => new(
-        "metadata", "Inspect or recover the metadata on a stopped node, after most voters are lost")
+    public static Command Build() => new Verb("metadata", "Inspect or recover the metadata of a stopped node",
+        "Use these commands after most metadata voters are lost.")
     {
         BuildShow(), BuildRecover(),
     };
 
-    private static Command BuildShow()
+    private static Verb BuildShow()
     {
-        var command = new Command("show",
-            "Show how up to date a stopped node's metadata is. The most up-to-date voter has the highest " +
-            "last term or, if terms are equal, the highest last index")
+        var command = new Verb("show", "Show how up to date a stopped node's metadata is",
+            "The most up-to-date voter has the highest last term or, if terms are equal, the highest last " +
+            "index.",
+            examples: ["metadata show --data /var/lib/qublk"])
         {
             s_data,
         };
@@ -69,11 +71,12 @@ internal static class MetadataCommands
         return command;
     }
 
-    private static Command BuildRecover()
+    private static Verb BuildRecover()
     {
-        var command = new Command("recover",
-            "Make a stopped node the only metadata voter after most voters are permanently lost; changes " +
-            "stored only on the lost voters are lost")
+        var command = new Verb("recover", "Make a stopped node the only metadata voter",
+            "Use this only after most voters are lost for good. Changes that only those voters had stored " +
+            "are lost.",
+            examples: ["metadata recover --data /var/lib/qublk"])
         {
             s_data, s_yes,
         };
@@ -84,8 +87,8 @@ internal static class MetadataCommands
             if (found.Log is not { LastIndex: > 0 })
             {
                 throw new CommandException(ExitCode.BadImage,
-                    $"node {identity.Name} is not a metadata voter and has only a cached copy; recover on " +
-                    $"one of the voters: {Text(found.Voters)}");
+                    $"node {identity.Name} is not a metadata voter and has only a cached copy",
+                    $"recover on one of the voters: {Text(found.Voters)}");
             }
 
             MetadataReport report = Report(identity, found);

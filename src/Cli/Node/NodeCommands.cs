@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Cli.Backup;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -13,8 +14,7 @@ internal sealed class NodeCommands(CompletionNames names)
     public Command Build()
     {
         var joins = new JoinCommands();
-        var node = new Command("node",
-            "Nodes: create or join a cluster; list, maintain, drain and remove nodes")
+        var node = new Command("node", "Create or join a cluster, and manage its nodes")
         {
             joins.Init(), joins.Join(), List(), Show(), Set(), Cordon(), Uncordon(), Drain(), Balance(),
             MaintainCommand.Build(Name()), Clean(), Remove(), Rotate(),
@@ -30,7 +30,11 @@ internal sealed class NodeCommands(CompletionNames names)
     private Command Show()
     {
         Argument<string> name = Name();
-        return new Command("show", "Show one node") { name }.Runs(async session => session.Answer(
+        return new Verb("show", "Show one node",
+            examples: ["node show beta"])
+        {
+            name,
+        }.Runs(async session => session.Answer(
             await session.Cluster.CallAsync(NodeApi.Node.For(session.Value(name)), session.Ended),
             AdminJson.Default.NodeView, AdminTables.Node));
     }
@@ -43,9 +47,9 @@ internal sealed class NodeCommands(CompletionNames names)
             Description = "Failure domain, such as a rack; '' for none",
         };
         Option<string?> address = JoinCommands.Address(isRequired: false), data = JoinCommands.DataAddress();
-        return new Command("set",
-            "Set a node's addresses or failure domain. Replicas are not moved; 'volume explain' shows " +
-            "which should move")
+        return new Verb("set", "Set a node's addresses or failure domain",
+            "Replicas are not moved. 'volume explain' shows which of them should move.",
+            examples: ["node set beta --domain rack2"])
         {
             name, domain, address, data,
         }.Changes(session => SetAsync(
@@ -88,8 +92,10 @@ internal sealed class NodeCommands(CompletionNames names)
             Description = "Also delete orphans whose volume is not healthy or is unknown; they may be the " +
                 "last copy of its data",
         };
-        Command command =
-            Order("clean", "Delete a node's orphans: replica files that no volume uses any more",
+        Command command = Order(
+            new Verb("clean", "Delete the replica files that no volume uses any more",
+                "Such files are called orphans. The command deletes those of one node.",
+                examples: ["node clean beta"]),
             (session, node) => session.Cluster.CallAsync(
                 NodeApi.CleanNode.For(node), new CleanRequest(session.Value(force)), session.Ended),
             node => $"{node.Name} has no orphans; {Sizes.Format(node.FreeBytes)} are free");
@@ -97,21 +103,25 @@ internal sealed class NodeCommands(CompletionNames names)
         return command;
     }
 
-    private Command Cordon() => Order("cordon",
-        "Stop placing new replicas and attachments on a node; existing ones stay",
+    private Command Cordon() => Order(
+        new Verb("cordon", "Stop placing new replicas and attachments on a node",
+            "The existing ones stay on the node.",
+            examples: ["node cordon beta"]),
         (session, node) => session.Cluster.CallAsync(NodeApi.CordonNode.For(node), session.Ended),
         node => $"{node.Name} is cordoned; undo this with 'qublk node uncordon {node.Name}'");
 
-    private Command Uncordon() => Order("uncordon",
-        "Allow new replicas and attachments on a node again",
+    private Command Uncordon() => Order(
+        new Verb("uncordon", "Allow new replicas and attachments on a node again",
+            examples: ["node uncordon beta"]),
         (session, node) => session.Cluster.CallAsync(NodeApi.UncordonNode.For(node), session.Ended),
         node => $"{node.Name} accepts new replicas and attachments again");
 
     private Command Drain()
     {
         Argument<string> name = Name();
-        return new Command("drain",
-            "Move all attached volumes and replicas off a node, and place no new ones on it")
+        return new Verb("drain", "Move all attached volumes and replicas off a node",
+            "The cluster places no new ones on the node.",
+            examples: ["node drain beta"])
         {
             name, AdminVerb.DropSnapshots,
         }.Changes(async session =>
@@ -136,9 +146,10 @@ internal sealed class NodeCommands(CompletionNames names)
     private static Command Balance()
     {
         var plan = new Option<bool>("--plan") { Description = "Only show which replicas would move" };
-        return new Command("balance",
-            "Move replicas, one at a time, until all nodes have promised a like share of their room; their " +
-            "volumes stay in use")
+        return new Verb("balance", "Spread the replicas evenly over the nodes",
+            "Replicas move one at a time, until all nodes have reserved about the same share of their " +
+            "space. The volumes stay in use.",
+            examples: ["node balance --plan", "node balance"])
         {
             plan,
         }.Changes(async session =>
@@ -161,8 +172,9 @@ internal sealed class NodeCommands(CompletionNames names)
     private Command Remove()
     {
         Argument<string> name = Name();
-        return new Command("remove",
-            "Remove an empty node from the cluster; it can only join again as a new node")
+        return new Verb("remove", "Remove an empty node from the cluster",
+            "The host can only join again as a new node.",
+            examples: ["node remove beta"])
         {
             name, AdminVerb.Yes, Idempotency.IfExists,
         }.Changes(async session =>
@@ -175,7 +187,11 @@ internal sealed class NodeCommands(CompletionNames names)
                     removed = await session.Cluster.CallAsync(NodeApi.RemoveNode.For(node), session.Ended),
                 async () => (await session.Cluster.CallAsync(NodeApi.Nodes, session.Ended))
                     .Any(one => one.Name == node));
-            await (removed is null ? Task.CompletedTask : TwoNodeNotice.TellOfRemovalAsync(session));
+            if (removed is not null)
+            {
+                await TwoNodeNotice.TellOfRemovalAsync(session);
+            }
+
             await ScheduleNotice.TellAsync(session, node);
             return removed is null ? session.Answer(isChanged: false, node, $"there is no node {node}")
                 : session.Answer(
@@ -192,7 +208,9 @@ internal sealed class NodeCommands(CompletionNames names)
             Arity = ArgumentArity.ZeroOrOne,
         };
         name.CompletionSources.Add(_ => names.Nodes);
-        return new Command("rotate", "Give a node a new key and certificate; the old ones are refused")
+        return new Verb("rotate", "Give a node a new key and certificate",
+            "The cluster refuses the old ones from then on.",
+            examples: ["node rotate beta"])
         {
             name,
         }.Changes(async session =>
@@ -208,11 +226,11 @@ internal sealed class NodeCommands(CompletionNames names)
     }
 
     private Command Order(
-        string verb, string description, Func<AdminSession, string, Task<NodeView>> order,
-        Func<NodeView, string> done)
+        Verb verb, Func<AdminSession, string, Task<NodeView>> order, Func<NodeView, string> done)
     {
         Argument<string> name = Name();
-        return new Command(verb, description) { name }.Changes(async session =>
+        verb.Arguments.Add(name);
+        return verb.Changes(async session =>
         {
             NodeView? before = await BeforeAsync(session, session.Value(name));
             NodeView after = await order(session, session.Value(name));

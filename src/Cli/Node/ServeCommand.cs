@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Identity;
 using Ublk.Node;
@@ -14,6 +15,21 @@ namespace Ublk.Cli.Node;
 /// <summary>The verb <c>serve</c>: the daemon.</summary>
 internal static class ServeCommand
 {
+    private static readonly HelpGroup[] s_serveGroups =
+    [
+        new("Network", ["--listen", "--address", "--data-address", "--peers", "--remote", "--certificates"]),
+        new("Failure handling", ["--silence", "--rebuild", "--orphans", "--drills"]),
+        new("Monitoring",
+        [
+            "--log", "--web", "--notify", "--notify-severity", "--telemetry", "--status-timeout",
+        ]),
+        new("Performance",
+        [
+            "--window", "--pacing", "--polling", "--batching", "--fast-records", "--direct", "--loops",
+            "--processor",
+        ]),
+    ];
+
     private static readonly TimeSpan s_leavingLimit = TimeSpan.FromSeconds(5);
 
     private static readonly Option<string?> s_config = new("--config")
@@ -66,9 +82,9 @@ internal static class ServeCommand
             "other hosts reach, with TLS and a login (default: off; port 7453)"),
         Setting("remote", "Where to serve the admin API over HTTPS, to clients from 'access create': " +
             "on, or ADDRESS[:PORT] (default: off; port 7454)"),
-        Setting("notify", "Webhook URLs or programs that are told of this node's events, with commas " +
-            "(default: none)"),
-        Setting("notify-severity", "The least severity of those events: note, warning or critical " +
+        Setting("notify", "Webhook URLs or programs that receive this node's events, with commas (default: " +
+            "none)"),
+        Setting("notify-severity", "The lowest severity of those events: note, warning or critical " +
             "(default: warning)"),
         Setting("telemetry", "Export metrics and traces as OTEL_ variables say: off (default) or otlp"),
     ];
@@ -76,11 +92,13 @@ internal static class ServeCommand
     /// <summary>Builds the command.</summary>
     public static Command Build()
     {
-        var command = new Command("serve",
-            "Run the daemon of this host. If its data directory belongs to no node yet, it waits for " +
-            "'qublk node init' or 'qublk node join'. Every setting can also be given in the configuration " +
-            "file or in an environment variable (QUBLK_DATA, and so on); options override variables, and " +
-            "variables override the file")
+        var command = new Verb("serve", "Run the daemon of this host",
+            "If the data directory belongs to no node yet, the daemon waits for 'qublk node init' or " +
+            "'qublk node join'. You can also give every setting in the configuration file, or in an " +
+            "environment variable such as QUBLK_DATA. Options override variables, and variables override " +
+            "the file.",
+            examples: ["serve --data /var/lib/qublk --web 127.0.0.1"],
+            groups: s_serveGroups)
         {
             s_config,
         };

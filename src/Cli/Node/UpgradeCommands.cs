@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
@@ -18,7 +19,7 @@ internal static class UpgradeCommands
 
     /// <summary>The command group.</summary>
     public static Command Build(CompletionNames names) =>
-        new("upgrade", "Plan a rolling upgrade; check whether a downgrade is possible")
+        new("upgrade", "Plan a rolling upgrade, or check a downgrade")
         {
             Plan(names), Check(),
         };
@@ -32,9 +33,9 @@ internal static class UpgradeCommands
         };
         node.CompletionSources.Add(_ => names.Nodes);
         var wait = new Option<bool>("--wait") { Description = "Wait until that restart is safe" };
-        return new Command("plan",
-            "Show in which order to restart the daemons, and whether that is safe now. The exit code is 0 " +
-            "if the next restart is safe, and 6 if it is not")
+        return new Verb("plan", "Show in which order to restart the daemons",
+            "The exit code is 0 if the next restart is safe now, and 6 if it is not.",
+            examples: ["upgrade plan", "upgrade plan --node beta --wait"])
         {
             node, wait,
         }.AsksDaemon().Runs(session => PlanAsync(
@@ -49,7 +50,7 @@ internal static class UpgradeCommands
             UpgradeView plan = await AskAsync(session);
             RestartView next = plan.Restarts.FirstOrDefault(one => one.Node == (node ?? plan.Next)) ??
                 throw new CommandException(
-                    ExitCode.NotFound, $"there is no node {node}; see 'qublk node list'");
+                    ExitCode.NotFound, $"there is no node {node}", "see 'qublk node list'");
             if (next.IsSafe || !waits)
             {
                 _ = session.Answer(
@@ -77,9 +78,9 @@ internal static class UpgradeCommands
         catch (CommandException noRoute) when (noRoute.Code == ExitCode.Usage)
         {
             throw new CommandException(ExitCode.Unsupported,
-                "this daemon is too old to plan an upgrade; ask a node that is upgraded. If there is none, " +
-                "check that 'qublk status' shows all nodes and only healthy or detached volumes, then " +
-                "upgrade a node that is not the leader");
+                "this daemon is too old to plan an upgrade",
+                "ask a node that is upgraded. If there is none, check that 'qublk status' shows all nodes " +
+                "and only healthy or detached volumes, then upgrade a node that is not the leader");
         }
     }
 
@@ -112,15 +113,16 @@ internal static class UpgradeCommands
             restart.Obstacles.Select(obstacle => obstacle.Code).Distinct(StringComparer.Ordinal);
     }
 
-    private static Command Check()
+    private static Verb Check()
     {
         var data = new Option<string?>("--data")
         {
             Description = "The node's data directory (default: the daemon's setting)", HelpName = "DIRECTORY",
         };
-        var command = new Command("check",
-            "Check whether this program can use a node's data directory, before you install it. Needs no " +
-            "daemon, and changes nothing. The exit code is 7 if the directory needs a newer program")
+        var command = new Verb("check", "Check whether this program can use a data directory",
+            "Run the check before you install the program. It needs no daemon and changes nothing. The " +
+            "exit code is 7 if the directory needs a newer program.",
+            examples: ["upgrade check --data /var/lib/qublk"])
         {
             data,
         };

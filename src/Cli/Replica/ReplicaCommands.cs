@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
 using System.Text.Json;
+using Ublk.Cli.Help;
 using Ublk.Cli.Local;
 using Ublk.Common;
 using Ublk.Frontend.Targets;
@@ -26,7 +27,7 @@ internal static class ReplicaCommands
     /// <summary>The command group.</summary>
     public static Command Build()
     {
-        var replica = new Command("replica", "Replicas on this host: create, inspect, check");
+        var replica = new Command("replica", "Create, inspect and check replica files on this host");
         replica.Subcommands.Add(Inspect());
         replica.Subcommands.Add(Check());
         replica.Subcommands.Add(Format());
@@ -34,9 +35,13 @@ internal static class ReplicaCommands
         return replica;
     }
 
-    private static Command Inspect()
+    private static Verb Inspect()
     {
-        var command = new Command("inspect", "Show a replica's durable state") { s_image };
+        var command = new Verb("inspect", "Show a replica's durable state",
+            examples: ["replica inspect db.img"])
+        {
+            s_image,
+        };
         command.Run((parse, output) =>
         {
             string image = parse.GetValue(s_image)!;
@@ -55,16 +60,17 @@ internal static class ReplicaCommands
         return command;
     }
 
-    private static Command Check()
+    private static Verb Check()
     {
         var checksums = new Option<bool>("--checksums")
         {
             Description = "Also read the whole image and verify its checksums; the replica must not be in " +
                 "use. Exit code 7 if blocks are corrupt",
         };
-        var command = new Command("check",
-            "Read every record of a replica's metadata and report that it is usable (exit code 0), or what " +
-            "is wrong, where, and how to fix it (exit code 7)")
+        var command = new Verb("check", "Check whether a replica is usable",
+            "The command reads every record of the replica's metadata. If something is wrong, it says " +
+            "where and how to fix it, and the exit code is 7.",
+            examples: ["replica check db.img --checksums"])
         {
             s_image, checksums,
         };
@@ -91,12 +97,13 @@ internal static class ReplicaCommands
         return command;
     }
 
-    private static Command Accept()
+    private static Verb Accept()
     {
-        var command = new Command("accept",
-            "Use an image again that is refused because it was replaced or too short. Only for an exact " +
-            "copy, made while the replica was closed, as after moving the image alone to another disk. Any " +
-            "other file gives wrong data, so rebuild the replica from the others if you can")
+        var command = new Verb("accept", "Use an image that was refused as replaced or too short",
+            "Use this only for an exact copy that was made while the replica was closed, such as an image " +
+            "that you moved to another disk. Any other file gives wrong data, so rebuild the replica from " +
+            "the others if you can.",
+            examples: ["replica accept db.img"])
         {
             s_image,
         };
@@ -110,7 +117,7 @@ internal static class ReplicaCommands
         return command;
     }
 
-    private static Command Format()
+    private static Verb Format()
     {
         Option<bool> import = Flag("--import",
             "Use the image's data as the volume's data; the other replicas are synced from it");
@@ -131,9 +138,14 @@ internal static class ReplicaCommands
             Description = "Number of the replica in its volume, from 1",
             CustomParser = ParseReplica,
         };
-        var command = new Command("format",
-            "Create a replica. Without --import or --replacement, it reads as zeros. With --overwrite, ids " +
-            "that are not given are kept from the existing replica")
+        var command = new Verb("format", "Create a replica",
+            "Without --import or --replacement, the replica reads as zeros. With --overwrite, it keeps the " +
+            "ids that you do not give.",
+            examples:
+            [
+                "replica format db.img --size 10G --replica 1 --cluster " +
+                    "5d0c8e1f7a3b49c2b6e4f0a19d27c385 --volume 9b41e6d20c7f4a58a3d1c5e8f6027b94",
+            ])
         {
             s_image, import, replacement, overwrite, checksums, size, maxSize, cluster, volume, replica,
             format, Idempotency.IfNotExists,
@@ -160,15 +172,12 @@ internal static class ReplicaCommands
             return FormatAsync(parse, output, parse.GetValue(size) > 0, new ReplicaFormatOptions
             {
                 Identity = Completed(asked, old?.Identity),
-                Content = parse.GetValue(import) ? ImageContent.Imported
-                    : parse.GetValue(replacement) ? ImageContent.Replacement : ImageContent.New,
+                Content = ContentOf(parse.GetValue(import), parse.GetValue(replacement)),
                 SizeBytes = parse.GetValue(size) is > 0 and long bytes ? bytes
                     : SizeOf(image, old, parse.GetValue(replacement)),
                 MaxSizeBytes = parse.GetValue(maxSize),
                 LogicalBlockBytes = old?.LogicalBlockBytes ?? DefaultBlockBytes,
-                Options = parse.GetResult(checksums) is not { Implicit: false }
-                    ? old?.Options ?? StoreOptions.None
-                    : parse.GetValue(checksums) ? StoreOptions.Checksums : StoreOptions.None,
+                Options = GivenOptions(parse, checksums) ?? old?.Options ?? StoreOptions.None,
                 Overwrite = parse.GetValue(overwrite),
             });
         });
@@ -252,7 +261,7 @@ internal static class ReplicaCommands
     };
 
     private static CommandException NoId(string option) =>
-        new(ExitCode.Usage, $"there is no existing replica to take the ids from; give {option}");
+        new(ExitCode.Usage, "there is no existing replica to take the ids from", $"give {option}");
 
     private static long SizeOf(string image, Superblock? old, bool isReplacement)
     {
@@ -269,7 +278,7 @@ internal static class ReplicaCommands
         }
 
         return old?.SizeBytes ??
-            throw new CommandException(ExitCode.Usage, $"{image} does not exist; give --size");
+            throw new CommandException(ExitCode.Usage, $"{image} does not exist", "give --size");
     }
 
     private static void Answer(Output output, ReplicaVerdict verdict)
@@ -325,5 +334,25 @@ internal static class ReplicaCommands
         {
             Row("note", $"{finding.Text} (offset {finding.OffsetBytes})");
         }
+    }
+
+    private static ImageContent ContentOf(bool isImport, bool isReplacement)
+    {
+        if (isImport)
+        {
+            return ImageContent.Imported;
+        }
+
+        return isReplacement ? ImageContent.Replacement : ImageContent.New;
+    }
+
+    private static StoreOptions? GivenOptions(ParseResult parse, Option<bool> checksums)
+    {
+        if (parse.GetResult(checksums) is not { Implicit: false })
+        {
+            return null;
+        }
+
+        return parse.GetValue(checksums) ? StoreOptions.Checksums : StoreOptions.None;
     }
 }

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Microsoft.Win32.SafeHandles;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
@@ -15,7 +16,9 @@ internal static class DiffCommand
     {
         Argument<string> snapshot = names.Snapshot();
         Option<string?> since = SinceOption.Create(names, "Write only");
-        return new Command("diff", "Write a snapshot's data to standard output, in the format 'rbd diff v1'")
+        return new Verb("diff", "Write a snapshot's data to standard output",
+            "The output has the format 'rbd diff v1'.",
+            examples: ["backup diff db@tuesday --since db@monday > tuesday.diff"])
         {
             snapshot, since,
         }.AsksDaemon().Runs(async session =>
@@ -25,7 +28,8 @@ internal static class DiffCommand
             if (!Console.IsOutputRedirected)
             {
                 throw new CommandException(ExitCode.Usage,
-                    $"a diff is not for a terminal; add '> FILE' to 'qublk backup diff {text}'");
+                    "a diff is not for a terminal",
+                    $"add '> FILE' to 'qublk backup diff {text}'");
             }
 
             try

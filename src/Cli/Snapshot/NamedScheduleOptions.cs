@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -20,14 +21,14 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
     private readonly Option<string?> _name = new("--name")
     {
         Description =
-            "Name of a schedule for any number of volumes, beside those that they have (default: the " +
-            "volume's own schedule)",
+            "Name of a schedule for any number of volumes, in addition to their other schedules (default: " +
+            "the volume's own schedule)",
         HelpName = "NAME",
     };
 
     private readonly Option<string[]> _selector = new("--selector", "-l")
     {
-        Description = "With --name: it is for all volumes with these labels, now and later",
+        Description = "With --name: apply the schedule to all volumes with these labels, now and later",
         HelpName = "KEY=VALUE|KEY!=VALUE|KEY",
     };
 
@@ -72,7 +73,8 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         {
             Description = "The named schedule that ends", HelpName = "NAME",
         };
-        return new Command("clear", description) { volume, name }.Runs(
+        string[] examples = [$"{Kind} schedule clear db", $"{Kind} schedule clear --name shop"];
+        return new Verb("clear", description, examples: examples) { volume, name }.Runs(
             session => (session.Parse.GetValue(volume), session.Value(name)) switch
             {
                 ({ } own, null) => clearOwn(session, own),
@@ -119,7 +121,7 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         VolumesOf(session).ToArray() is [var only] && session.Value(_selector) is null or []
             ? RequestRules.Volume(only)
             : throw RequestRules.Wrong(
-                "name one volume; a schedule for several, or with a selector, needs --name");
+                "name one volume", "a schedule for several, or with a selector, needs --name");
 
     private async Task<IReadOnlyList<NamedSchedule>> AllAsync(AdminSession session) =>
     [
@@ -155,9 +157,12 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
     private async Task<int> ClearAsync(AdminSession session, string name)
     {
         bool isThere = (await AllAsync(session)).Any(one => one.Name == name);
-        await (!isThere ? Task.CompletedTask : session.Cluster.CallAsync(
-            (isOfBackups ? SnapshotApi.DeleteBackupSchedule : SnapshotApi.DeleteSnapshotSchedule).For(name),
-            session.Ended));
+        if (isThere)
+        {
+            var delete = isOfBackups ? SnapshotApi.DeleteBackupSchedule : SnapshotApi.DeleteSnapshotSchedule;
+            await session.Cluster.CallAsync(delete.For(name), session.Ended);
+        }
+
         return session.Answer(
             isThere, name, isThere ? $"{Kind} schedule {name} has ended; {Remains(name)}"
             : ScheduleRules.Unknown(name, isOfBackups));

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 
@@ -17,14 +18,16 @@ internal static class RollbackCommand
         snapshots.CompletionSources.Add(_ => names.Snapshots);
         var noUndo = new Option<bool>("--no-undo")
         {
-            Description = "Take no snapshot of the present first; what was written since is then lost",
+            Description = "Do not take a snapshot of the current contents first. The writes that the " +
+                "rollback undoes are then lost",
         };
         var full = new Option<bool>("--full")
         {
-            Description = "Compare all data of every replica, to mend damage that nobody has found yet",
+            Description = "Compare all data of every replica, which also repairs undetected damage",
         };
-        return new Command(
-            "rollback", "Give a detached volume the contents of a snapshot; all snapshots stay")
+        return new Verb("rollback", "Roll a detached volume back to a snapshot",
+            "All snapshots of the volume are kept.",
+            examples: ["snapshot rollback db@monday"])
         {
             snapshots, noUndo, full, AdminVerb.Yes,
         }.Changes(session => RunAsync(session, SnapshotRules.Checked(

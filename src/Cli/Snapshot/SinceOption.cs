@@ -14,8 +14,8 @@ internal static class SinceOption
     {
         var option = new Option<string?>("--since")
         {
-            Description = $"{effect} what has changed since this mark ('snapshot show' prints it, and it " +
-                "outlives its snapshot), or since this VOLUME@NAME",
+            Description = $"{effect} what has changed since this mark or VOLUME@NAME. 'snapshot show' " +
+                "prints the mark, which stays valid after its snapshot is deleted",
             HelpName = "MARK",
         };
         option.CompletionSources.Add(_ => names.Snapshots);
@@ -40,13 +40,23 @@ internal static class SinceOption
     /// <param name="name">Its name, for messages.</param>
     /// <exception cref="CommandException">The mark is not in the image's past.</exception>
     public static async Task<Changes?> ChangesAsync(
-        IFrozenImage image, string name, ChangeMark? since, CancellationToken cancellationToken) =>
-        since is not { } mark ? null
-        : await image.ChangedAsync(mark, cancellationToken) is { } ranges
-            ? new Changes(mark, ranges)
-        : throw new CommandException(ExitCode.NotFound,
-            $"{name} cannot tell what has changed since that mark, which is " +
-            (mark.Volume != image.Mark.Volume ? "another volume's"
-                : "later than the snapshot, too old, or of a history that was given up") +
-            "; leave out --since to get all data");
+        IFrozenImage image, string name, ChangeMark? since, CancellationToken cancellationToken)
+    {
+        if (since is not { } mark)
+        {
+            return null;
+        }
+
+        if (await image.ChangedAsync(mark, cancellationToken) is { } ranges)
+        {
+            return new Changes(mark, ranges);
+        }
+
+        string why = mark.Volume != image.Mark.Volume
+            ? "another volume's"
+            : "later than the snapshot, too old, or of a history that was given up";
+        throw new CommandException(ExitCode.NotFound,
+            $"{name} cannot tell what has changed since that mark, which is {why}",
+            "leave out --since to get all data");
+    }
 }

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 
@@ -9,7 +10,8 @@ internal sealed class SnapshotCommands(CompletionNames names)
 {
     /// <summary>The command group.</summary>
     public Command Build() =>
-        new Command("snapshot", "Snapshots of volumes; they lie beside the replicas, and are no backup")
+        new Verb("snapshot", "Take snapshots of volumes, and roll back to them",
+            "A snapshot is stored beside the replicas of its volume, so it does not replace a backup.")
         {
             Create(),
             List(),
@@ -24,7 +26,8 @@ internal sealed class SnapshotCommands(CompletionNames names)
     {
         var volumes = new Argument<string[]>("VOLUME")
         {
-            Description = "Name of the volume; several, as words or with commas, are cut at one moment",
+            Description = "Name of the volume; name several, with spaces or commas, to take their " +
+                "snapshots at the same moment",
             Arity = ArgumentArity.OneOrMore,
         };
         volumes.CompletionSources.Add(_ => names.Volumes);
@@ -34,20 +37,27 @@ internal sealed class SnapshotCommands(CompletionNames names)
         };
         var freeze = new Option<bool>("--freeze")
         {
-            Description = "Have the volume hook freeze the filesystem around the cut (default: the " +
-                "snapshot is as after a power cut)",
+            Description = "Have the volume hook freeze the filesystem while the snapshot is taken " +
+                "(default: the snapshot is crash-consistent)",
         };
         var local = new Option<bool>("--local")
         {
-            Description = "While older nodes allow only one copy: let the volume's own host keep it",
+            Description = "If nodes of an older release allow only one copy, let the node where the volume " +
+                "is attached keep it",
         };
         Option<string?> node = names.NodeOption(
-            "A node whose replica takes it (default: the cluster chooses)");
+            "A node whose replica takes the snapshot (default: the cluster chooses)");
         var copies = new Option<int?>("--copies")
         {
-            Description = "How many replicas keep a copy (default: all that have room)", HelpName = "N",
+            Description = "How many replicas keep a copy (default: all that have space)", HelpName = "N",
         };
-        return new Command("create", "Take a snapshot; the volume stays in use")
+        return new Verb("create", "Take a snapshot",
+            "The volume stays in use.",
+            examples:
+            [
+                "snapshot create db --name monday",
+                "snapshot create db db-log --freeze",
+            ])
         {
             volumes, name, freeze, local, node, copies, Idempotency.IfNotExists,
         }.Runs(session => CreateAsync(session, SnapshotRules.Checked(new SnapshotRequest
@@ -61,7 +71,8 @@ internal sealed class SnapshotCommands(CompletionNames names)
     // The other verbs take VOLUME@NAME, so people try it here too.
     private static string[] VolumesOf(string word) => word.Split('@') is [var volume, var name]
         ? throw new CommandException(ExitCode.Usage,
-            $"'{word}' is not a volume; use: qublk snapshot create {volume} --name {name}")
+            $"'{word}' is not a volume",
+            $"use: qublk snapshot create {volume} --name {name}")
         : word.Split(',');
 
     private static async Task<int> CreateAsync(AdminSession session, SnapshotRequest request)
@@ -145,7 +156,11 @@ internal sealed class SnapshotCommands(CompletionNames names)
             Description = "Name of the volume (default: all volumes)", Arity = ArgumentArity.ZeroOrOne,
         };
         volume.CompletionSources.Add(_ => names.Volumes);
-        return new Command("list", "List snapshots") { volume }.Runs(async session => session.Answer(
+        return new Verb("list", "List snapshots",
+            examples: ["snapshot list db"])
+        {
+            volume,
+        }.Runs(async session => session.Answer(
             await session.Cluster.CallAsync(session.Parse.GetValue(volume) is { } named
                 ? SnapshotApi.VolumeSnapshots.For(named) : SnapshotApi.Snapshots, session.Ended),
             AdminJson.Default.SnapshotsView, SnapshotTables.List));
@@ -154,7 +169,13 @@ internal sealed class SnapshotCommands(CompletionNames names)
     private Command Show()
     {
         Argument<string> snapshot = names.Snapshot();
-        return new Command("show", "Show a snapshot, with its mark") { snapshot }.Runs(async session =>
+        return new Verb("show", "Show a snapshot",
+            "The output includes the snapshot's mark. The --since option of other commands uses it to find " +
+            "what has changed.",
+            examples: ["snapshot show db@monday"])
+        {
+            snapshot,
+        }.Runs(async session =>
         {
             (string volume, string name) = SnapshotRules.Snapshot(session.Value(snapshot));
             return session.Answer(
@@ -166,7 +187,9 @@ internal sealed class SnapshotCommands(CompletionNames names)
     private Command Delete()
     {
         Argument<string> snapshot = names.Snapshot();
-        return new Command("delete", "Delete a snapshot; the volume and its other snapshots stay as they are")
+        return new Verb("delete", "Delete a snapshot",
+            "The volume and its other snapshots stay as they are.",
+            examples: ["snapshot delete db@monday"])
         {
             snapshot, AdminVerb.Yes, Idempotency.IfExists,
         }.Runs(async session =>

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json.Serialization;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
@@ -32,9 +33,10 @@ internal static class SnapshotExportCommand
         Argument<string> snapshot = names.Snapshot();
         Option<string?> since = SinceOption.Create(names, "Show in the context qemu:dirty-bitmap:MARK");
         var nbd = NbdOptions.Alone();
-        var command = new Command("export",
-            "Serve a snapshot read-only to NBD clients on this host, until Ctrl-C. Without TLS, anyone who " +
-            "can connect can read it")
+        var command = new Verb("export", "Serve a snapshot read-only to NBD clients",
+            "The server runs on this host until you press Ctrl-C. Without TLS, anyone who can connect can " +
+            "read the snapshot.",
+            examples: ["snapshot export db@monday --nbd /run/db-monday.sock"])
         {
             snapshot, since,
         };

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.Cli.Snapshot;
@@ -10,11 +11,11 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
 
     /// <summary>The command group.</summary>
     public Command Build() =>
-        new("schedule", "Have the cluster take snapshots regularly, and delete the old ones")
+        new("schedule", "Take snapshots regularly, and delete the old ones")
         {
             Set(), Show(), _named.List(),
             _named.Clear(
-                "End a schedule; its snapshots stay",
+                "End a schedule, but keep its snapshots",
                 (session, volume) => ChangeAsync(session, volume, schedule: null)),
         };
 
@@ -61,8 +62,14 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
             Count("--hourly", "hours"), Count("--daily", "days"), Count("--weekly", "weeks"),
             Count("--monthly", "months"), Count("--yearly", "years"),
         ];
-        var command = new Command("set",
-            "Set a whole schedule; it takes the first snapshot at once. A lower count deletes the oldest");
+        var command = new Verb("set", "Create or replace a snapshot schedule",
+            "The options replace the whole schedule. The first snapshot is taken at once. If you lower a " +
+            "count, the oldest snapshots are deleted.",
+            examples:
+            [
+                "snapshot schedule set db --hourly 24 --daily 7",
+                "snapshot schedule set --name shop --selector team=shop --daily 7",
+            ]);
         Array.ForEach(counts, command.Options.Add);
         return _named.Sets(
             command,
@@ -81,8 +88,11 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
     private Command Show()
     {
         Argument<string> volume = names.Volume();
-        return new Command("show", "Show a volume's schedules, and what they achieve") { volume }
-            .Runs(async session => session.Answer(
+        return new Verb("show", "Show a volume's snapshot schedules and their results",
+            examples: ["snapshot schedule show db"])
+        {
+            volume,
+        }.Runs(async session => session.Answer(
                 await session.Cluster.CallAsync(VolumeApi.Volume.For(session.Value(volume)), session.Ended),
                 AdminJson.Default.VolumeView, (view, output) =>
                 {

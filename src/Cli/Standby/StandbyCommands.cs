@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -9,7 +10,8 @@ namespace Ublk.Cli.Standby;
 internal sealed class StandbyCommands(CompletionNames names)
 {
     public Command Build() =>
-        new Command("standby", "A second site: volumes that follow those of another cluster")
+        new Verb("standby", "Keep copies of volumes at a second site",
+            "A standby is a volume that regularly fetches the changes of a volume in another cluster.")
         {
             Create(), List(), Set(), Promote(), Delete(),
         }.AsksDaemon();
@@ -28,7 +30,7 @@ internal sealed class StandbyCommands(CompletionNames names)
             volumes.Except(standby.Volumes, StringComparer.Ordinal).FirstOrDefault() is { } other)
         {
             throw new CommandException(ExitCode.Usage,
-                $"nothing was changed: {other} does not belong to standby {StandbyTables.NameOf(standby)}; " +
+                $"nothing was changed: {other} does not belong to standby {StandbyTables.NameOf(standby)}",
                 "use one command for each standby, see 'qublk standby list'");
         }
 
@@ -42,7 +44,8 @@ internal sealed class StandbyCommands(CompletionNames names)
     {
         var volumes = new Argument<string>("VOLUME[,VOLUME...]")
         {
-            Description = "Its name here; several are a group, which always holds one moment",
+            Description = "Name of the volume in this cluster. Several volumes form a group, whose data is " +
+                "always from the same moment",
         };
         var sources = new Option<string?>("--source")
         {
@@ -57,8 +60,10 @@ internal sealed class StandbyCommands(CompletionNames names)
             Description = "Place its replicas on disks of this class", HelpName = "NAME",
         };
         var options = new StandbyOptions();
-        var command = new Command("create",
-            "Follow volumes of another cluster, also as the way back; --wait waits for the first point")
+        var command = new Verb("create", "Create a standby of a volume in another cluster",
+            "Use the same command to return to the first site after a promotion. With --wait, it waits for " +
+            "the first recovery point.",
+            examples: ["standby create db --from site-a.json --wait"])
         {
             volumes, sources, replicas, disks, Idempotency.IfNotExists,
         };
@@ -121,8 +126,9 @@ internal sealed class StandbyCommands(CompletionNames names)
             if (!HasArrived(now) && isCurrent && StandbyRules.IsLackOfSpace(now.Problem))
             {
                 throw new CommandException(ExitCode.Failure,
-                    $"standby {name} exists, but its last round has failed: {now.Problem}. It goes on " +
-                    $"by itself when there is space; see 'qublk volume explain {name}'");
+                    $"standby {name} exists, but its last round has failed: {now.Problem}. It goes on by " +
+                    "itself when there is space",
+                    $"see 'qublk volume explain {name}'");
             }
 
             return now;
@@ -143,7 +149,11 @@ internal sealed class StandbyCommands(CompletionNames names)
     {
         Argument<string> volume = names.Volume();
         var options = new StandbyOptions();
-        var command = new Command("set", "Change how a standby follows, or give it a new access") { volume };
+        var command = new Verb("set", "Change a standby's settings or its access file",
+            examples: ["standby set db --every 5m"])
+        {
+            volume,
+        };
         return options.AddTo(command, needsAccess: false).Changes(async session =>
         {
             string[] volumes = VolumesOf(session.Value(volume));
@@ -151,7 +161,7 @@ internal sealed class StandbyCommands(CompletionNames names)
             StandbySettings settings = StandbySettings.Checked(options.Given(session, new StandbySettings()));
             StandbyView before = settings != new StandbySettings() ? await RequiredAsync(session, volumes)
                 : throw new CommandException(
-                    ExitCode.Usage, "name a setting to change; see 'qublk standby set --help'");
+                    ExitCode.Usage, "name a setting to change", "see 'qublk standby set --help'");
             return session.Answer(
                 settings.Access is not null || StandbyOptions.DifferencesOf(settings, before).Any(),
                 await session.Cluster.CallAsync(StandbyApi.SetStandby.For(name), settings, session.Ended),
@@ -164,11 +174,13 @@ internal sealed class StandbyCommands(CompletionNames names)
         Argument<string> volume = names.Volume();
         var force = new Option<bool>("--force")
         {
-            Description = "Do not ask the source: take the newest point, without what was written since",
+            Description = "Use the newest recovery point without contacting the source. Later writes are " +
+                "lost",
         };
-        return new Command("promote",
-            "Make a standby an ordinary volume. Its source must be detached; it becomes read-only, and its " +
-            "last writes are fetched")
+        return new Verb("promote", "Turn a standby into an ordinary volume",
+            "The source volume must be detached. The source becomes read-only, and the standby fetches its " +
+            "last writes.",
+            examples: ["standby promote db"])
         {
             volume, force, AdminVerb.Yes,
         }.Changes(async session =>
@@ -226,10 +238,13 @@ internal sealed class StandbyCommands(CompletionNames names)
         result = result.Job is not { } begun || wait.IsWaived ? result
             : result with { Job = await session.WatchAsync(wait, begun) };
         string volumes = Phrase.And(result.Volumes);
-        string text = result.PointAt is not { } at
-            ? $"promoted {volumes}, with the contents from before the standby began"
-            : isForced ? $"promoted {volumes}, with all that the source had acknowledged before {at:u}"
-            : $"promoted {volumes}; nothing is lost, and the source is read-only";
+        string text = result.PointAt switch
+        {
+            null => $"promoted {volumes}, with the contents from before the standby began",
+            { } at when isForced =>
+                $"promoted {volumes}, with all that the source had acknowledged before {at:u}",
+            _ => $"promoted {volumes}; nothing is lost, and the source is read-only",
+        };
         if (standby.Volumes.Except(result.Volumes, StringComparer.Ordinal).ToArray() is [_, ..] empty)
         {
             text += $"; gave up {Phrase.And(empty)}, which had none";
@@ -245,7 +260,9 @@ internal sealed class StandbyCommands(CompletionNames names)
     private Command Delete()
     {
         Argument<string> volume = names.Volume();
-        return new Command("delete", "Delete a standby, with its volumes and snapshots; its source stays")
+        return new Verb("delete", "Delete a standby with its volumes and snapshots",
+            "The source volume is kept.",
+            examples: ["standby delete db"])
         {
             volume, Idempotency.IfExists, AdminVerb.Yes,
         }.Changes(async session =>

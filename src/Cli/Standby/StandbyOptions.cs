@@ -19,23 +19,24 @@ internal sealed class StandbyOptions
 
     private readonly Option<long> _every = new($"--{Every}")
     {
-        Description = "How often it fetches the changes (default: 1m)", HelpName = "DURATION",
+        Description = "How often the standby fetches the changes (default: 1m)", HelpName = "DURATION",
         CustomParser = ArgumentParsers.Duration,
     };
 
     private readonly Option<int?> _keep = new($"--{Keep}")
     {
-        Description = "Keep so many of the newest points as snapshots (default: 5)", HelpName = "N",
+        Description = "Keep the N newest recovery points as snapshots (default: 5)", HelpName = "N",
     };
 
     private readonly Option<int?> _keepHourly = new($"--{KeepHourly}")
     {
-        Description = "Also keep the first point of so many hours (default: 24)", HelpName = "N",
+        Description = "Also keep the first recovery point of each of the last N hours (default: 24)",
+        HelpName = "N",
     };
 
     private readonly Option<long?> _limit = new($"--{Limit}")
     {
-        Description = "The most bytes that it receives in a second, with K, M, G; or none (the default)",
+        Description = "Maximum bytes received per second, with K, M, G; or none (the default)",
         HelpName = "SIZE",
         CustomParser = result =>
         {

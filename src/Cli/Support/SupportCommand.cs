@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Cli.Events;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.Node.Hosting;
 using Ublk.Node.Monitoring;
@@ -25,7 +26,7 @@ internal static class SupportCommand
 
     private static readonly Option<long> s_since = new("--since")
     {
-        Description = "How far events and logs reach back (default: 7d)",
+        Description = "Include the events and logs of this period (default: 7d)",
         HelpName = "DURATION", CustomParser = ArgumentParsers.Duration,
     };
 
@@ -35,8 +36,9 @@ internal static class SupportCommand
         HelpName = "DIRECTORY",
     };
 
-    public static Command Build() => new Command("support",
-        "Pack what an engineer needs for a fault report, without keys, tokens or data")
+    public static Command Build() => new Verb("support", "Collect logs and state for a bug report",
+        "The archive contains no keys, tokens or volume data.",
+        examples: ["support --since 2d --output support.tar.gz"])
     {
         s_output, s_list, s_since, s_data,
     }.AsksDaemon().Runs(async session =>
@@ -58,7 +60,8 @@ internal static class SupportCommand
         string name = $"qublk-support-{Environment.MachineName}-{now:yyyyMMdd-HHmmss}";
         if (session.Value(s_list) && session.Value(s_output) is not null)
         {
-            throw new CommandException(ExitCode.Usage, "--list writes nothing; leave out --output or --list");
+            throw new CommandException(
+                ExitCode.Usage, "--list writes nothing", "leave out --output or --list");
         }
 
         string? path = session.Value(s_list) ? null
@@ -112,7 +115,8 @@ internal static class SupportCommand
         catch (CommandException)
         {
             // Its message may quote a secret.
-            throw new CommandException(ExitCode.Usage, "the settings are invalid; 'qublk serve' says why");
+            throw new CommandException(
+                ExitCode.Usage, "the settings are invalid", "'qublk serve' says why");
         }
     }
 }

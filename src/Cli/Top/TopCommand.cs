@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json;
+using Ublk.Cli.Help;
 using Ublk.Common;
 
 namespace Ublk.Cli.Top;
@@ -11,27 +12,28 @@ internal sealed class TopCommand
     private const long MaxSeconds = 3600;
 
     private readonly Option<TopOrder?> _sort =
-        AdminVerb.WordOption<TopOrder>("--sort", "What comes first (default: requests)");
+        AdminVerb.WordOption<TopOrder>("--sort", "The order of the rows (default: requests)");
 
     private readonly Option<TopTables?> _show =
         AdminVerb.WordOption<TopTables>("--show", "The tables to show (default: all)");
 
     private readonly Option<long> _interval = new("--interval")
     {
-        Description = $"Time between two rounds, 1s to 1h (default: {UsualSeconds}s)",
+        Description = $"Time between updates, 1s to 1h (default: {UsualSeconds}s)",
         HelpName = "DURATION", CustomParser = ArgumentParsers.Duration,
     };
 
     private readonly Option<int?> _count = new("--count")
     {
-        Description = "Print so many rounds as plain text, and end (default: 1 without a terminal or with " +
-            "--json)",
+        Description = "Print this number of updates as plain text, and exit (default: 1 without a terminal " +
+            "or with --json)",
         HelpName = "ROUNDS",
     };
 
-    public Command Build() => new Command("top",
-        "Show the volumes and replicas of all nodes by load and latency, live until 'q'; with --json, one " +
-        "object per round and line")
+    public Command Build() => new Verb("top", "Show the load and latency of volumes and replicas",
+        "The display covers all nodes, and is updated until you press 'q'. With --json, each update is one " +
+        "object on one line.",
+        examples: ["top --sort latency"])
     {
         _sort, _show, _interval, _count,
     }.AsksDaemon().Runs(RunAsync);

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Cli.Apply;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 
@@ -8,6 +9,12 @@ namespace Ublk.Cli.Volume;
 /// <summary>Commands that attach, detach and move a volume.</summary>
 internal sealed class VolumeAttachCommands(CompletionNames names)
 {
+    private static readonly HelpGroup[] s_attachGroups =
+    [
+        new("Frontend", ["--ublk", "--nbd", "--vhost-user", "--tls-cert", "--tls-key", "--tls-ca"]),
+        new("Takeover", ["--takeover", "--holder", "--yes"]),
+    ];
+
     // How long a volume may be detached in the middle of a move.
     private static readonly TimeSpan s_moveGap = TimeSpan.FromSeconds(3);
 
@@ -40,10 +47,18 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
                 "cut off, and users of the volume there get errors",
         };
         Option<string?> holder =
-            Holder("With --takeover: refuse if another node than NODE has the volume");
+            Holder("With --takeover: refuse if a node other than NODE has the volume");
         var readOnly =
             new Option<bool>("--read-only") { Description = "The device and the export refuse writes" };
-        var command = new Command("attach", "Make a volume usable on a node, and wait until it is served")
+        var command = new Verb("attach", "Make a volume usable on a node",
+            "The command waits until the node serves the volume.",
+            examples:
+            [
+                "volume attach db",
+                "volume attach vm1 --node beta --vhost-user",
+                "volume attach db --takeover",
+            ],
+            groups: s_attachGroups)
         {
             name, node, ublk, nbd, guest, readOnly, takeOver, holder, AdminVerb.Yes,
         };
@@ -80,8 +95,9 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
             Description = "Detach even if the volume is in use (its users get errors) or its " +
                 "node is unreachable",
         };
-        Option<string?> holder = Holder("Refuse if another node than NODE has the volume");
-        var command = new Command("detach", "Detach a volume from its node")
+        Option<string?> holder = Holder("Refuse if a node other than NODE has the volume");
+        var command = new Verb("detach", "Detach a volume from its node",
+            examples: ["volume detach db"])
         {
             name, force, holder, AdminVerb.Yes,
         };
@@ -110,8 +126,9 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
         Argument<string> name = names.Volume();
         var node = new Argument<string>("NODE") { Description = "Node to move the volume to" };
         node.CompletionSources.Add(_ => names.Nodes);
-        return new Command("move",
-            "Detach a volume and attach it to another node with the same options")
+        return new Verb("move", "Move an attached volume to another node",
+            "The command detaches the volume, and attaches it to the other node with the same options.",
+            examples: ["volume move db beta"])
         {
             name, node,
         }.Changes(async session =>

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Cli.Apply;
+using Ublk.Cli.Help;
 using Ublk.Cli.Import;
 using Ublk.Cli.Node;
 using Ublk.Common;
@@ -11,18 +12,49 @@ namespace Ublk.Cli.Volume;
 /// <summary>Commands that manage volumes.</summary>
 internal sealed class VolumeCommands(CompletionNames names)
 {
+    private static readonly HelpGroup[] s_volumeGroups =
+    [
+        new("Basic", ["create", "list", "show", "explain", "delete"]),
+        new("Attachment", ["attach", "detach", "move", "share", "unshare"]),
+        new("Configuration", ["resize", "set", "rename", "label", "protect", "unprotect"]),
+        new("Replica", ["scrub", "add-replica", "remove-replica", "replace-replica", "accept-loss"]),
+    ];
+
+    private static readonly HelpGroup[] s_createGroups =
+    [
+        new("Placement",
+        [
+            "--replicas", "--node", "--failure-domain", "--class", "--local", "--allow-degraded",
+        ]),
+        new("Availability", ["--quorum", "--ack", "--on-quorum-loss", "--failover", "--degrade"]),
+        new("Rate limit", ["--limit-iops", "--limit-bandwidth", "--limit-burst"]),
+        new("Source",
+        [
+            "--from", "--from-image", "--format", "--follow-backing", "--from-backup", "--key-file",
+            "--credentials-file", "--no-settings",
+        ]),
+    ];
+
+    private static readonly HelpGroup[] s_setGroups =
+    [
+        new("Placement", ["--replicas", "--class", "--local"]),
+        new("Availability", ["--quorum", "--ack", "--on-quorum-loss", "--failover", "--degrade"]),
+        new("Rate limit", ["--limit-iops", "--limit-bandwidth", "--limit-burst"]),
+    ];
+
     /// <summary>The command group.</summary>
     public Command Build()
     {
         var sharing = new VolumeSharingCommands(names);
         var attach = new VolumeAttachCommands(names);
         var labels = new VolumeLabelCommands(names);
-        var volume = new Command("volume", "Replicated volumes: create, attach, move, grow, show, delete")
+        var volume = new Verb("volume", "Create, attach and manage replicated volumes",
+            groups: s_volumeGroups)
         {
             Create(), List(), Show(), Explain(), Delete(),
             attach.Attach(), attach.Detach(), attach.Move(), sharing.Share(), sharing.Unshare(), Resize(),
             Set(), Rename(), labels.Label(),
-            Protect("protect", "Refuse the deletion of a volume", isProtected: true),
+            Protect("protect", "Protect a volume from deletion", isProtected: true),
             Protect("unprotect", "Allow the deletion of a volume again", isProtected: false),
         };
         foreach (Command verb in new VolumeReplicaCommands(names).Build())
@@ -37,9 +69,17 @@ internal sealed class VolumeCommands(CompletionNames names)
     {
         var name = new Argument<string>("NAME") { Description = "Name of the new volume" };
         var options = new VolumeCreateOptions(names);
-        var command = new Command("create",
-            "Create a volume that reads as zeros, or as a snapshot, an image or a backup; its block size " +
-            "and checksum setting cannot be changed later")
+        var command = new Verb("create", "Create a volume",
+            "The new volume reads as zeros, unless you fill it from a snapshot, an image or a backup. Its " +
+            "block size and checksum setting cannot be changed later.",
+            examples:
+            [
+                "volume create db --size 100G --replicas 3 --failover auto",
+                "volume create db-test --from db@monday",
+                "volume create vm1 --from-image debian.qcow2",
+                "volume create db --from-backup /mnt/backup:db",
+            ],
+            groups: s_createGroups)
         {
             name, Idempotency.IfNotExists,
         };
@@ -60,11 +100,21 @@ internal sealed class VolumeCommands(CompletionNames names)
 
             return session.Answer(
                 isNew, await session.SettleAsync(wait, view),
-                AdminJson.Default.VolumeView, (volume, output) => output.Say(AdminTables.Summary(volume) +
-                    (!isNew ? "; it exists already"
-                        : volume.Restore is null ? $"; attach it with 'qublk volume attach {volume.Name}'"
-                        : "; it can be attached when its job has ended, see 'qublk status'")));
+                AdminJson.Default.VolumeView,
+                (volume, output) => output.Say($"{AdminTables.Summary(volume)}; {NextStep(volume, isNew)}"));
         });
+    }
+
+    private static string NextStep(VolumeView volume, bool isNew)
+    {
+        if (!isNew)
+        {
+            return "it exists already";
+        }
+
+        return volume.Restore is null
+            ? $"attach it with 'qublk volume attach {volume.Name}'"
+            : "it can be attached when its job has ended, see 'qublk status'";
     }
 
     private static async Task<(VolumeView Volume, bool IsNew)> CreateAsync(
@@ -83,7 +133,7 @@ internal sealed class VolumeCommands(CompletionNames names)
         }
         catch (CommandException refused) when (mayExist && refused.Code is ExitCode.Busy or ExitCode.Failure)
         {
-            // A concurrent run may have taken the name, or the room.
+            // A concurrent run may have taken the name, or the space.
             found = await session.WholeAsync(wait, wanted.Name);
             if (found is null)
             {
@@ -109,7 +159,15 @@ internal sealed class VolumeCommands(CompletionNames names)
             Description = "Only volumes with these labels; several are separated by commas",
             HelpName = "KEY=VALUE|KEY!=VALUE|KEY",
         };
-        return new Command("list", "List all volumes") { export, selector }.Runs(async session =>
+        return new Verb("list", "List all volumes",
+            examples:
+            [
+                "volume list --selector team=shop",
+                "volume list --export > volumes.yaml",
+            ])
+        {
+            export, selector,
+        }.Runs(async session =>
         {
             Func<VolumeView, bool> isSelected = VolumeLabelCommands.SelectorOf(session.Value(selector) ?? []);
             IReadOnlyList<VolumeView> all = await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended);
@@ -136,7 +194,11 @@ internal sealed class VolumeCommands(CompletionNames names)
     private Command Show()
     {
         Argument<string> name = names.Volume();
-        return new Command("show", "Show a volume, its replicas, and where it is attached") { name }.Runs(
+        return new Verb("show", "Show a volume, its replicas, and where it is attached",
+            examples: ["volume show db"])
+        {
+            name,
+        }.Runs(
             async session => session.Answer(
                 await session.Cluster.CallAsync(VolumeApi.Volume.For(session.Value(name)), session.Ended),
                 AdminJson.Default.VolumeView, AdminTables.Volume));
@@ -145,7 +207,11 @@ internal sealed class VolumeCommands(CompletionNames names)
     private Command Explain()
     {
         Argument<string> name = names.Volume();
-        return new Command("explain", "Explain a volume's health and what to do about it") { name }.Runs(
+        return new Verb("explain", "Explain a volume's health and what to do about it",
+            examples: ["volume explain db"])
+        {
+            name,
+        }.Runs(
             async session => session.Answer(
                 await session.Cluster.CallAsync(
                     VolumeApi.ExplainVolume.For(session.Value(name)), session.Ended),
@@ -155,7 +221,8 @@ internal sealed class VolumeCommands(CompletionNames names)
     private Command Delete()
     {
         Argument<string> name = names.Volume();
-        return new Command("delete", "Delete a detached volume with all of its data and snapshots")
+        return new Verb("delete", "Delete a detached volume with all of its data and snapshots",
+            examples: ["volume delete db"])
         {
             name, AdminVerb.Yes, Idempotency.IfExists,
         }.Changes(async session =>
@@ -179,7 +246,12 @@ internal sealed class VolumeCommands(CompletionNames names)
             Description = "New size, at least the current size: bytes, or with K, M, G, T",
             CustomParser = ArgumentParsers.Size,
         };
-        return new Command("resize", "Make a volume larger, while it is in use") { name, size }.Changes(
+        return new Verb("resize", "Make a volume larger",
+            "The volume can stay in use.",
+            examples: ["volume resize db 200G"])
+        {
+            name, size,
+        }.Changes(
             session => ChangeAsync(
                 session, session.Value(name),
                 () => session.Cluster.CallAsync(
@@ -200,14 +272,18 @@ internal sealed class VolumeCommands(CompletionNames names)
         var quorum = new Option<int?>("--quorum") { Description = "Replicas that a write waits for" };
         var replicas = new Option<int?>("--replicas")
         {
-            Description = "Number of replicas; the cluster adds or removes replicas until it holds",
+            Description = "Number of replicas; the cluster adds or removes replicas until the volume has " +
+                "this number",
             HelpName = "N",
         };
-        var command = new Command("set",
-            "Change a volume's settings; omitted settings stay. " +
-            Phrase.And(VolumeSetting.All.Where(one => one.NeedsAttach).Select(one => one.OptionName)) +
-            " take effect at the next attach. Replicas are added, removed and moved in the background; " +
-            "'volume explain' shows what is still to come")
+        string delayed =
+            Phrase.And(VolumeSetting.All.Where(one => one.NeedsAttach).Select(one => one.OptionName));
+        var command = new Verb("set", "Change a volume's settings",
+            $"Settings that you leave out stay as they are. {delayed} take effect at the next attach. " +
+            "Replicas are added, removed and moved in the background, and 'volume explain' shows the " +
+            "remaining work.",
+            examples: ["volume set db --failover auto", "volume set db --replicas 3 --wait"],
+            groups: s_setGroups)
         {
             name,
         };
@@ -227,8 +303,9 @@ internal sealed class VolumeCommands(CompletionNames names)
 
     private static Task<int> SetAsync(AdminSession session, string volume, VolumeSettings settings) =>
         settings == new VolumeSettings() ? throw new CommandException(ExitCode.Usage,
-            "no setting given; use " +
-            Phrase.Or([.. VolumeSetting.All.Select(one => one.OptionName), "--replicas", "--quorum"]))
+            "no setting given",
+            "use " + Phrase.Or(
+                [.. VolumeSetting.All.Select(one => one.OptionName), "--replicas", "--quorum"]))
         : ChangeAsync(
             session, volume,
             () => session.Cluster.CallAsync(VolumeApi.SetVolume.For(volume), settings, session.Ended),
@@ -241,19 +318,24 @@ internal sealed class VolumeCommands(CompletionNames names)
     {
         string[] unconfirmed = [.. VolumeSetting.All
             .Where(one => one.NeedsAttach && one.WordOf(given) is not null).Select(one => one.OptionName)];
-        return PendingSettings.Describe(volume) is { } pending ? $"\nnote: {pending}"
-            : volume.Attachment is { Acknowledges: null } && unconfirmed is not []
-                ? $"\nnote: a change of {Phrase.Or(unconfirmed)} does not apply to volume {volume.Name} " +
-                    $"until you {PendingSettings.Remedy}"
+        if (PendingSettings.Describe(volume) is { } pending)
+        {
+            return $"\nnote: {pending}";
+        }
+
+        return volume.Attachment is { Acknowledges: null } && unconfirmed is not []
+            ? $"\nnote: a change of {Phrase.Or(unconfirmed)} does not apply to volume {volume.Name} " +
+                $"until you {PendingSettings.Remedy}"
             : "";
     }
 
     private Command Rename()
     {
         Argument<string> name = names.Volume();
-        var renamed = new Argument<string>("NEW") { Description = "Its new name" };
-        return new Command(
-            "rename", "Give a detached volume another name; its snapshots and schedules follow")
+        var renamed = new Argument<string>("NEW") { Description = "New name of the volume" };
+        return new Verb("rename", "Rename a detached volume",
+            "The volume keeps its snapshots and schedules.",
+            examples: ["volume rename db db-old"])
         {
             name, renamed, Idempotency.IfExists,
         }.Changes(async session =>
@@ -273,7 +355,8 @@ internal sealed class VolumeCommands(CompletionNames names)
     private Command Protect(string verb, string description, bool isProtected)
     {
         Argument<string> name = names.Volume();
-        return new Command(verb, description) { name }.Changes(session => ChangeAsync(
+        var command = new Verb(verb, description, examples: [$"volume {verb} db"]) { name };
+        return command.Changes(session => ChangeAsync(
             session, session.Value(name),
             () => session.Cluster.CallAsync(
                 VolumeApi.SetVolume.For(session.Value(name)), new() { IsProtected = isProtected },

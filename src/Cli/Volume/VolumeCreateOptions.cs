@@ -32,8 +32,8 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
 
     private readonly Option<int> _blockSize = new("--block-size")
     {
-        Description = "Logical block size in bytes; a volume with a source gets that of its snapshot or " +
-            "backup, and 512 from an image",
+        Description = "Logical block size in bytes; a volume from a snapshot or backup keeps its block " +
+            "size, and one from an image gets 512",
         HelpName = "512|4096",
         DefaultValueFactory = _ => new VolumeRequest { Name = "", SizeBytes = 0 }.BlockBytes,
     };
@@ -51,7 +51,7 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
 
     private readonly Option<string[]> _labels = new("--label")
     {
-        Description = "A label; repeat for each", HelpName = "KEY=VALUE",
+        Description = "A label for the volume; may be repeated", HelpName = "KEY=VALUE",
     };
 
     private readonly Option<string> _domains = FailureDomain();

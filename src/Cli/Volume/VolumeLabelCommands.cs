@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 
@@ -22,7 +23,8 @@ internal sealed class VolumeLabelCommands(CompletionNames names)
             {
                 [string one, string text] => (Checked(one), Checked(text)),
                 [[.. string one, '-']] => (Checked(one), ""),
-                _ => throw RequestRules.Wrong($"'{term}' is not a label; write KEY=VALUE, or KEY- for none"),
+                _ => throw RequestRules.Wrong(
+                    $"'{term}' is not a label", "write KEY=VALUE, or KEY- for none"),
             };
             RequestRules.Refuse("labels", labels.TryAdd(key, value) ? null : $"{key} is given twice");
         }
@@ -48,10 +50,13 @@ internal sealed class VolumeLabelCommands(CompletionNames names)
         };
         var expected = new Option<string[]>("--if")
         {
-            Description = "Change nothing unless this label has this value now, or with KEY- is absent",
+            Description = "Make the change only if this label has this value now. KEY- requires that the " +
+                "label is absent",
             HelpName = "KEY=VALUE",
         };
-        return new Command("label", "Set or remove labels of a volume; its other labels stay")
+        return new Verb("label", "Set or remove labels of a volume",
+            "Labels that you do not name stay as they are.",
+            examples: ["volume label db team=shop", "volume label db team-"])
         {
             name, labels, expected,
         }.Changes(session =>

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 
@@ -26,7 +27,9 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
     private Command Scrub()
     {
         Argument<string> name = names.Volume();
-        return new Command("scrub", "Compare all replicas of an attached volume, and repair what differs")
+        return new Verb("scrub", "Compare a volume's replicas and repair differences",
+            "The volume must be attached.",
+            examples: ["volume scrub db"])
         {
             name,
         }.Changes(async session => await session.FollowAsync(
@@ -38,7 +41,9 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
     {
         Argument<string> name = names.Volume();
         Option<string?> node = names.NodeOption(AnyNode);
-        return new Command("add-replica", "Add a replica, and wait until it counts toward the quorum")
+        return new Verb("add-replica", "Add a replica to a volume",
+            "The command waits until the new replica counts toward the quorum.",
+            examples: ["volume add-replica db --node gamma"])
         {
             name, node, _quorum, Idempotency.IfNotExists,
         }.Changes(async session =>
@@ -58,8 +63,8 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
         AdminSession session, string volume, ReplicaRequest request)
     {
         string node = request.Node ?? throw new CommandException(ExitCode.Usage,
-            $"{Idempotency.IfNotExists.Name} needs --node, which tells the replica from the others; for a " +
-            "number of replicas, see 'qublk apply --help'");
+            $"{Idempotency.IfNotExists.Name} needs --node, which tells the replica from the others",
+            "for a number of replicas, see 'qublk apply --help'");
         async Task<bool> IsThereAsync()
         {
             VolumeView? now = await session.NewestAsync(volume);
@@ -102,7 +107,8 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
     {
         Argument<string> name = names.Volume();
         Argument<uint> id = Id();
-        return new Command("remove-replica", "Remove one replica of a volume and delete that replica's data")
+        return new Verb("remove-replica", "Remove a replica and delete its data",
+            examples: ["volume remove-replica db 2"])
         {
             name, id, _quorum, AdminVerb.DropSnapshots, _acceptDamage, AdminVerb.Yes, Idempotency.IfExists,
         }.Changes(session =>
@@ -120,8 +126,9 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
         Argument<string> name = names.Volume();
         Argument<uint> id = Id();
         Option<string?> node = names.NodeOption(AnyNode);
-        return new Command("replace-replica",
-            "Replace a replica; the old one is removed once the new one counts toward the quorum")
+        return new Verb("replace-replica", "Replace a replica with a new one",
+            "The old replica is removed once the new one counts toward the quorum.",
+            examples: ["volume replace-replica db 2 --node delta"])
         {
             name, id, node, AdminVerb.DropSnapshots, _acceptDamage, Idempotency.IfExists,
         }.Changes(session => GiveUpAsync(
@@ -170,9 +177,14 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
             "The nodes of all other replicas. You confirm that they will never run with their data again");
         off.Required = false;
         var plan = new Option<bool>("--plan") { Description = "Only show what may be missing" };
-        return new Command("accept-loss",
-            "Continue a volume after too many of its replicas are lost for good. Writes that only they had " +
-            "are lost, and the volume's users must be restarted")
+        return new Verb("accept-loss", "Resume a volume that has lost too many replicas",
+            "Use this only if those replicas are lost for good. Writes that only they had are lost, and " +
+            "you must restart the programs that use the volume.",
+            examples:
+            [
+                "volume accept-loss db --keep alpha --plan",
+                "volume accept-loss db --keep alpha --is-off beta --is-off gamma",
+            ])
         {
             name, keep, off, plan, AdminVerb.Yes,
         }.Changes(async session =>

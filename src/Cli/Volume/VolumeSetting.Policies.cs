@@ -31,7 +31,8 @@ internal abstract partial class VolumeSetting
             "class",
             new($"NAME|{AnyClass}", $"a class of 'qublk disk list', or {AnyClass}", ClassOf,
                 one => one.Name ?? AnyClass),
-            "The class of the disks for its replicas, or any (the default); replicas on others move",
+            "The class of the disks for its replicas, or any (the default); replicas on other disks are " +
+            "moved",
             one => one.Class is { } name ? new ClassName(name == "" ? null : name) : null,
             (one, value) => one with { Class = value is { } given ? given.Name ?? "" : null })
         {
@@ -40,7 +41,8 @@ internal abstract partial class VolumeSetting
         new Policy<long>(
             "scrub",
             new("WHEN", "never, daily, weekly, monthly, or a duration such as 14d", ScrubOf, ScrubWord),
-            "How often the cluster scrubs it: never (the default), daily, weekly, monthly, or a duration",
+            "How often the cluster scrubs the volume: never (the default), daily, weekly, monthly, or a " +
+            "duration",
             one => one.ScrubSeconds, (one, value) => one with { ScrubSeconds = value })
         {
             Row = view => view.ScrubSeconds is not { } seconds ? null : ("scrub",
@@ -49,28 +51,28 @@ internal abstract partial class VolumeSetting
         },
         new Policy<long>(
             "limit-iops", Amount("N", "a whole number", CountOf, count => $"{count}"),
-            "The most reads and writes in a second, or none (the default)",
+            "Maximum number of reads and writes per second, or none (the default)",
             one => one.LimitIops, (one, value) => one with { LimitIops = value })
         {
             Row = LimitRow,
         },
         new Policy<long>(
             "limit-bandwidth", Amount("SIZE", "a size such as 100M", BandwidthOf, VolumeExport.SizeText),
-            "The most bytes read and written in a second, with K, M, G; or none (the default)",
+            "Maximum bytes read and written per second, with K, M, G; or none (the default)",
             one => one.LimitBytesPerSecond, (one, value) => one with { LimitBytesPerSecond = value })
         {
             Row = _ => null,
         },
         new Policy<long>(
             "limit-burst", Amount("DURATION", "a duration such as 30s", SecondsOf, DurationWord),
-            "For how long the volume saves up what it does not use of its limits, or none (the default)",
+            "How much unused time at its limits the volume may save up for a burst, or none (the default)",
             one => one.LimitBurstSeconds, (one, value) => one with { LimitBurstSeconds = value })
         {
             Row = _ => null,
         },
         new Policy<bool>(
             "protection", new("on|off", "on or off", FileFields.TruthOf, isOn => isOn ? "on" : "off"),
-            "Whether the volume's deletion is refused (default: off)",
+            "Whether the volume is protected from deletion (default: off)",
             one => one.IsProtected, (one, value) => one with { IsProtected = value })
         {
             Row = view => view.IsProtected is null ? null : ("protection", "it cannot be deleted"),
@@ -87,8 +89,15 @@ internal abstract partial class VolumeSetting
         new($"{helpName}|{None}", $"{expected}, or {None}", text => text is None or "0" ? 0 : read(text),
             amount => amount == 0 ? None : write(amount));
 
-    private static ClassName? ClassOf(string text) =>
-        text == AnyClass ? new ClassName(null) : DiskRecord.ProblemOfClass(text) is null ? new(text) : null;
+    private static ClassName? ClassOf(string text)
+    {
+        if (text == AnyClass)
+        {
+            return new ClassName(null);
+        }
+
+        return DiskRecord.ProblemOfClass(text) is null ? new ClassName(text) : null;
+    }
 
     private static long? CountOf(string text) =>
         long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long count) ? count : null;
@@ -100,8 +109,20 @@ internal abstract partial class VolumeSetting
     private static long? SecondsOf(string text) =>
         Durations.TryParse(text, out long seconds) ? seconds : null;
 
-    private static string DurationWord(long seconds) => seconds % DaySeconds == 0 ? $"{seconds / DaySeconds}d"
-        : seconds % 3600 == 0 ? $"{seconds / 3600}h" : seconds % 60 == 0 ? $"{seconds / 60}m" : $"{seconds}s";
+    private static string DurationWord(long seconds)
+    {
+        if (seconds % DaySeconds == 0)
+        {
+            return $"{seconds / DaySeconds}d";
+        }
+
+        if (seconds % 3600 == 0)
+        {
+            return $"{seconds / 3600}h";
+        }
+
+        return seconds % 60 == 0 ? $"{seconds / 60}m" : $"{seconds}s";
+    }
 
     private static long? ScrubOf(string text) =>
         Array.Find(ScrubWords, one => one.Word == text) is (not null, long seconds) ? seconds

@@ -61,7 +61,7 @@ internal abstract partial class VolumeSetting(string key)
         },
         new Word<DegradePolicy>(
             "degrade",
-            "If replicas fail, the volume goes on with fewer where that loses no acknowledged write (auto, " +
+            "If replicas fail, the volume continues with fewer if that loses no acknowledged write (auto, " +
             "the default for new volumes of two replicas in a cluster with a witness), or keeps its quorum " +
             "(never)",
             view => view.Degrade ?? DegradePolicy.Never, wanted => wanted.Degrade,

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 
@@ -20,9 +21,10 @@ internal sealed class VolumeSharingCommands(CompletionNames names)
             Description = "Address of the NBD export on that node (default: the same as on the first node)",
             HelpName = "SOCKET|HOST:PORT",
         };
-        return new Command("share",
-            "Make an attached volume usable on a second node too, for the live migration of a guest. The " +
-            "nodes take turns as the writer; two independent users would corrupt a filesystem")
+        return new Verb("share", "Attach a volume to a second node for a live migration",
+            "The volume must be attached already. The two nodes take turns as its writer. Use this only to " +
+            "migrate a guest: two independent users would corrupt a filesystem.",
+            examples: ["volume share vm1 beta"])
         {
             name, node, nbd,
         }.Changes(async session =>
@@ -46,13 +48,16 @@ internal sealed class VolumeSharingCommands(CompletionNames names)
     {
         Argument<string> name = names.Volume();
         Argument<string> node =
-            Node("The node that gives it up: the source after a migration, the destination if it failed");
+            Node("The node to remove the volume from: the source after a migration, the destination if it " +
+                "failed");
         var force = new Option<bool>("--force")
         {
             Description = "Unshare even if the volume is in use on that node (its users get errors) or the " +
                 "node is unreachable",
         };
-        return new Command("unshare", "Remove a shared volume from one of its two nodes; the other keeps it")
+        return new Verb("unshare", "Remove a shared volume from one of its two nodes",
+            "The volume stays attached to the other node.",
+            examples: ["volume unshare vm1 alpha"])
         {
             name, node, force, AdminVerb.Yes,
         }.Changes(async session =>

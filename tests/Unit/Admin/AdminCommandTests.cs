@@ -60,7 +60,7 @@ public sealed class AdminCommandTests
         metadata       leader
         domain         rack1
         version        0.1.0
-        room           3 GiB of 4 GiB free, 2 GiB promised to replicas
+        space          3 GiB of 4 GiB free, 2 GiB promised to replicas
         disk           flushes
         replicas       2
         attached       1

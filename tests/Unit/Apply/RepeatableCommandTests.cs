@@ -25,7 +25,7 @@ public sealed class RepeatableCommandTests
         "replica inspect", "replica check", "wire decode", "doctor", "completion", "access list",
         "upgrade plan", "upgrade check", "snapshot list", "snapshot show", "backup diff", "standby list",
         "snapshot schedule show", "backup schedule show", "backup list", "backup verify", "disk list",
-        "snapshot schedule list", "backup schedule list", "csi probe",
+        "snapshot schedule list", "backup schedule list", "csi probe", "job list",
     ];
 
     private static readonly Dictionary<string, Command> s_commands =
@@ -37,7 +37,9 @@ public sealed class RepeatableCommandTests
         string[] known =
             [.. s_reading, .. AutomationPage.ClusterCommands.Keys, .. AutomationPage.HostCommands.Keys];
         string missing = string.Join(", ", s_commands.Keys.Except(known, StringComparer.Ordinal));
-        Assert.True(missing.Length == 0, $"add to docs/integrate/automation.md, or to {nameof(s_reading)}: {missing}");
+        Assert.True(
+            missing.Length == 0,
+            $"add to docs/integrate/automation.md, or to {nameof(s_reading)}: {missing}");
         Assert.Equal(s_commands.Keys.Order(StringComparer.Ordinal), known.Order(StringComparer.Ordinal));
     }
 

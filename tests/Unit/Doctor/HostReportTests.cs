@@ -2,6 +2,8 @@ using System.Text.Json;
 using Ublk.Cli;
 using Ublk.Cli.Doctor;
 using Ublk.Node.Hosting;
+using Ublk.Testing;
+using Ublk.Tests.Unit.Uring;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Doctor;
@@ -40,6 +42,38 @@ public sealed class HostReportTests
         HostReport report = HostReport.Of(
             [Check(HostChecks.Connections, isOk: false)], [Check("flushes", isOk)], isWitness: true);
         Assert.Equal((verdict, working), (report.Verdict, Working(report)));
+    }
+
+    [Theory]
+    [InlineData("nbd", true, "This host is ready to serve volumes over NBD.")]
+    [InlineData("node nbd node", true, "This host is ready to hold replicas and serve volumes over NBD.")]
+    [InlineData("node ublk", true, "This host is not ready to serve volumes as block devices.")]
+    [InlineData("resize", true, "This host is not ready to grow a ublk device while it is in use.")]
+    [InlineData("node", false, "This host is ready to hold replicas, but its disk has failed a check.")]
+    [InlineData("witness", false, "This host is not ready to be a witness.")]
+    public void ASentenceSaysWhetherTheHostIsReady(string needed, bool isDiskOk, string sentence)
+    {
+        HostReport report =
+            HostReport.Of([Check(HostChecks.Connections, isOk: true)], [Check("flushes", isDiskOk)]);
+        Assert.Equal(sentence, report.ReadinessFor(needed.Split(' ')));
+    }
+
+    [Theory]
+    [Trait("Kind", "Integration")]
+    [InlineData("witness")]
+    [InlineData("safe-stop")]
+    public async Task TheLastLineAgreesWithTheExitCode(string needed)
+    {
+        using var temp = new TempDirectory();
+        (int code, string output, _) = await new TestProcess(
+        [
+            "env", $"QUBLK_SOCKET={temp.Root}/no-daemon",
+            Path.Combine(AppContext.BaseDirectory, "qublk"), "doctor", "--need", needed,
+        ]).RunAsync();
+        string[] lines = output.TrimEnd().Split('\n');
+        Assert.StartsWith("verdict: ", lines[^2], StringComparison.Ordinal);
+        Assert.StartsWith(
+            code == 0 ? "This host is ready" : "This host is not ready", lines[^1], StringComparison.Ordinal);
     }
 
     [Fact]

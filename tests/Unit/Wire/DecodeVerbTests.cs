@@ -49,7 +49,7 @@ public sealed class DecodeVerbTests : IDisposable
     {
         (int code, string output, _) = await Run([], "--help");
         Assert.Equal(0, code);
-        Assert.Contains("- is standard input", output, StringComparison.Ordinal);
+        Assert.Matches(@"-\s+is\s+standard\s+input", output);
     }
 
     private static Task<Outcome> Run(byte[] input, params string[] arguments) =>
