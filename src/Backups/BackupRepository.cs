@@ -8,7 +8,7 @@ using Ublk.Wire.Ids;
 namespace Ublk.Backups;
 
 /// <summary>
-/// The objects of a store as a repository (docs/protect-data/backup.md has the format). Thread-safe.
+/// The objects of a store as a repository (docs/reference/backup-format.md). Thread-safe.
 /// </summary>
 internal sealed partial class BackupRepository : IDisposable
 {

@@ -379,7 +379,7 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
             int number = failure is SystemCallException call ? call.Number : failure.HResult;
             throw new IOException(
                 number is Errno.ENOSPC or Errno.EDQUOT
-                    ? $"{FullDisk.Of(Address)}; free some room, or see 'qublk backup prune --help'"
+                    ? $"{FullDisk.Of(Address)}; free some space, or see 'qublk backup prune --help'"
                     : $"cannot {verb} {PathOf(key)}: {failure.Message}",
                 failure);
         }

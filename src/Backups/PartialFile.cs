@@ -70,7 +70,7 @@ internal sealed class PartialFile : IDisposable
             catch (IOException full) when (full.HResult is Errno.ENOSPC or Errno.EDQUOT)
             {
                 throw new IOException(
-                    $"the disk of {Folder} is full; free some room, or name another place", full);
+                    $"the disk of {Folder} is full; free some space, or name another place", full);
             }
 
             start = at + PageBytes;

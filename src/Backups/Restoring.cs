@@ -52,7 +52,7 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
         {
             throw new CommandException(ExitCode.Busy,
                 $"{path} exists",
-                "name a new file, or give up what it holds with --overwrite");
+                "name a new file, or replace its contents with --overwrite");
         }
 
         // Refuses what is mounted or served, and what is neither a file nor a block device.

@@ -159,7 +159,8 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
         catch (IOException failure)
         {
             attendance.Remark(
-                $"the result is not noted, so no run will mend these chunks: {failure.Message}");
+                "the result is not recorded, so no later backup will repair these chunks: " +
+                $"{failure.Message}");
         }
     }
 }

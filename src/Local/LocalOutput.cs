@@ -132,7 +132,7 @@ internal static class LocalOutput
     }
 
     private static string Describe(ScrubLine scrub) =>
-        $"{scrub.EndedAt:u}: {scrub.RegionsCompared} regions compared, {scrub.RegionsNotCompared} not, " +
-        $"{scrub.BlocksRepaired} blocks repaired, {scrub.BlocksNotRepaired} not" +
+        $"{scrub.EndedAt:u}: {scrub.RegionsCompared} regions compared, {scrub.RegionsNotCompared} skipped, " +
+        $"{scrub.BlocksRepaired} blocks repaired, {scrub.BlocksNotRepaired} unrepaired" +
         (scrub.IsBrokenOff ? ", interrupted" : "");
 }

@@ -82,7 +82,7 @@ public sealed partial class Loop : IDisposable
         if (_reserved + operations > Options.MaxOperations)
         {
             throw new LoopFullException(
-                $"loop {Options.Name} has room for {Options.MaxOperations - _reserved} more operations, " +
+                $"loop {Options.Name} can take {Options.MaxOperations - _reserved} more operations, " +
                 $"{operations} are needed; use a smaller queue depth or another loop");
         }
 

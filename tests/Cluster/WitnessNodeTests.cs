@@ -137,7 +137,7 @@ public sealed class WitnessNodeTests
 
     [Theory]
     [InlineData(false, 0, "has every write")]
-    [InlineData(true, 5, "does not keep its word")]
+    [InlineData(true, 5, "has lost the whole file")]
     public async Task APowerCutShowsWhetherADiskHonorsFlushes(bool lies, int code, string words)
     {
         await using TestCluster cluster = await TestCluster.PrepareAsync(nodes: 1);

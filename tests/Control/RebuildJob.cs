@@ -52,7 +52,7 @@ internal sealed class RebuildJob(ControlWorld world, ControlNode by, ControlActi
 
             if (place is null)
             {
-                return "there is no room";
+                return "there is no space";
             }
 
             return world.Apply(new AddReplica(volume.Name, volume.Version, new ReplicaSpecification(

@@ -20,7 +20,7 @@ public sealed class RestoredMirrorTests
         await export.RunAsync("rm -r m; tar -xf backup");
 
         await export.AdviceAsync("qublk replica check m/1", "--accept-rollback");
-        string advice = await export.AdviceAsync(start, "the whole mirror is older than this boot remembers");
+        string advice = await export.AdviceAsync(start, "the whole mirror is older than the state");
         Assert.Equal($"{start} --accept-rollback", advice);
         await UseAsync(advice.Split(' ')[3..], $"nbdcopy $uri - | cmp - {saved}");
 

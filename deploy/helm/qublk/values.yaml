@@ -1,4 +1,4 @@
-# docs/integrate/kubernetes.md explains these values.
+# docs/reference/helm-chart.md explains these values.
 image:
   # Built by: eng/image --kubernetes
   repository: localhost/qublk-csi

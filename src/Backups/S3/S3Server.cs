@@ -103,7 +103,7 @@ internal sealed class S3Server : IDisposable
 
                 if (target.Contains("?list-type=", StringComparison.Ordinal) && reply.IsBrokenList)
                 {
-                    throw new S3Exception("sends no whole list: its XML is broken") { IsPassing = true };
+                    throw new S3Exception("sends no complete list: its XML is broken") { IsPassing = true };
                 }
 
                 return reply.IsGood || reply.IsNoSuchKey ? reply : throw reply.Refusal(_credentials);

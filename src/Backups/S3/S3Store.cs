@@ -77,7 +77,7 @@ internal sealed class S3Store : IObjectStore
             S3Reply reply = await SendAsync(what, HttpMethod.Get, target, default, null, cancellationToken);
             if (reply.Page(prefix, out token) is not { } page || (token is not null && !tokens.Add(token)))
             {
-                throw Failure(what, $"sends no whole list of ListObjectsV2; {S3Reply.NotS3}");
+                throw Failure(what, $"sends no complete list for ListObjectsV2; {S3Reply.NotS3}");
             }
 
             foreach (StoredObject found in page)

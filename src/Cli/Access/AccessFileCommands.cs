@@ -92,7 +92,7 @@ internal static class AccessFileCommands
         else if (cluster.Unreached.Count > 0)
         {
             output.Remark($"no address is known of {string.Join(", ", cluster.Unreached)}: no answer, or " +
-                "an older program; add it later, on the other host: qublk access refresh --cluster NAME");
+                "release 0.1; add it later, on the other host: qublk access refresh --cluster NAME");
         }
     }
 

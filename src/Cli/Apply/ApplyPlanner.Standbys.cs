@@ -39,8 +39,8 @@ internal sealed partial class ApplyPlanner
     private void PlanDeletion(StandbyView standby)
     {
         Refuse(Key.State, standby.Volumes.Count == 1 ? null
-            : $"it is one of the standby {StandbyTables.NameOf(standby)}; to delete all of them: " +
-                $"qublk standby delete {_wanted.Name}");
+            : $"it is one of the volumes of standby {StandbyTables.NameOf(standby)}; to delete all of " +
+                $"them: qublk standby delete {_wanted.Name}");
         Add(StepKind.Delete, "delete this standby, with all of its points" +
             (standby.Diverged is { } kept ? $" and snapshot {kept}, which its source does not have" : ""));
     }

@@ -7,7 +7,7 @@ using Key = Ublk.Cli.Apply.VolumeKeys;
 
 namespace Ublk.Cli.Apply;
 
-/// <summary>A file that describes volumes (docs/integrate/automation.md).</summary>
+/// <summary>A file that describes volumes (docs/reference/volume-file.md).</summary>
 /// <param name="Name">Its name, for messages.</param>
 internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes)
 {

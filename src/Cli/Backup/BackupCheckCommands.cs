@@ -139,7 +139,7 @@ internal sealed class BackupCheckCommands
                 [.. name.GroupBy(one => one.VolumeId!, StringComparer.Ordinal)];
             foreach (IGrouping<string, BackupState> origin in origins.Where(_ => origins.Length > 1))
             {
-                output.Say($"{origins.Length} volumes have had the name {name.Key}. That with the ID " +
+                output.Say($"{origins.Length} volumes have had the name {name.Key}. The one with the ID " +
                     $"{origin.Key} has {origin.Count()} of the backups, up to {origin.Last().Backup}.");
             }
         }

@@ -22,7 +22,7 @@ internal static class BackupProtectCommands
         return RepositorySession.Of(
             new Verb(verb, description,
                 "A protected backup is kept regardless of the --keep options of a prune or a schedule.",
-                examples: [$"backup {verb} /mnt/backup db"])
+                examples: [$"backup {verb} /mnt/backup db/20270301T020000.250Z"])
             {
                 backup, RepositoryOptions.Wait,
             },

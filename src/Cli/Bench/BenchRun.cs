@@ -60,7 +60,8 @@ internal sealed class BenchRun(
             ]);
         if (!replicas.HasLocalReplica)
         {
-            _notes.Add($"node {survey.Node} holds no replica, so its disk only stands in for the others");
+            _notes.Add($"node {survey.Node} holds no replica, so its disk gives only an estimate for the " +
+                "replicas' disks");
         }
 
         if (survey.Volume.Acknowledges == Acknowledgement.Applied && BenchVerdict.HasCheapFlushes(_results))

@@ -66,6 +66,11 @@ internal sealed record HostReport(
     /// <summary>The sentence that says whether the host has the needed capabilities.</summary>
     public string ReadinessFor(string[] needed)
     {
+        if (Verdict == NbdOnly && MissingOf(needed) is [Devices])
+        {
+            return "This host is not ready to serve ublk devices, but it can use NBD.";
+        }
+
         if (MissingOf(needed) is [_, ..] missing)
         {
             return $"This host is not ready to {Phrase.Or([.. missing.Select(PurposeOf)])}.";

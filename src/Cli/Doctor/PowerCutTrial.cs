@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
 using Ublk.Common;
+using Ublk.ControlPlane.Identity;
 using Ublk.Node.Hosting;
 using Ublk.Uring.Native;
 
@@ -16,7 +17,6 @@ internal static class PowerCutTrial
     public const int Blocks = 1024;
 
     private const int BlockBytes = 4096;
-    private const string FileName = "qublk-power-cut";
 
     // A terminal keeps up with this, so the last number on it is close to the last write.
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(10);
@@ -66,7 +66,7 @@ internal static class PowerCutTrial
         {
             throw new CommandException(ExitCode.NotFound,
                 $"there is no {path}: if --power-cut has printed numbers for this directory, the disk has " +
-                "lost the whole file, and does not keep its word");
+                "lost the whole file, although it had reported the writes as durable");
         }
 
         int lost = Lost(File.ReadAllBytes(path), last);
@@ -115,7 +115,7 @@ internal static class PowerCutTrial
     }
 
     private static string PathIn(string directory) => Directory.Exists(directory)
-        ? Path.Combine(directory, FileName)
+        ? Path.Combine(directory, NodeDirectory.PowerCutFile)
         : throw new CommandException(ExitCode.NotFound, $"there is no directory {directory}");
 
     private static void Require(int result, string path)

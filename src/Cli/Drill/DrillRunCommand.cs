@@ -40,7 +40,7 @@ internal sealed class DrillRunCommand(CompletionNames names)
         "their NBD URIs");
     private readonly Option<long> _for = Time(
         "--for", s_usual.Seconds,
-        "How long the fault lasts. In the scenario 'site', it limits the check, which otherwise gets 10m");
+        "How long the check of the scenario 'site' may take (default: 10m), or how long a fault lasts");
     private readonly Option<long> _steady = Time(
         "--steady", s_usual.SteadySeconds, "How long the load must be steady before the fault, and after it");
     private readonly Option<long> _maxStall = Time(

@@ -29,7 +29,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         {
             throw new CommandException(ExitCode.Busy,
                 $"volume {volume.Name} exists, and is not yet filled from {from}",
-                $"choose another name, or give it up: qublk volume delete {volume.Name}");
+                $"choose another name, or delete it: qublk volume delete {volume.Name}");
         }
     }
 

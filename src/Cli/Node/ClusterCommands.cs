@@ -21,7 +21,7 @@ internal static class ClusterCommands
     {
         var overcommit = new Option<double>("--overcommit")
         {
-            Description = "How many times a disk's free space may be reserved for volumes: 1 (no " +
+            Description = "How many times a disk's free space may be promised to volumes: 1 (no " +
                 $"overcommit) to {ClusterRules.MaxOvercommit}, or a percentage such as 150%",
             HelpName = "FACTOR",
             Required = true,

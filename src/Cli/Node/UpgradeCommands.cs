@@ -78,7 +78,7 @@ internal static class UpgradeCommands
         catch (CommandException noRoute) when (noRoute.Code == ExitCode.Usage)
         {
             throw new CommandException(ExitCode.Unsupported,
-                "this daemon is too old to plan an upgrade",
+                "this daemon is too old to plan an upgrade, which needs release 0.2 or later",
                 "ask a node that is upgraded. If there is none, check that 'qublk status' shows all nodes " +
                 "and only healthy or detached volumes, then upgrade a node that is not the leader");
         }
@@ -101,7 +101,8 @@ internal static class UpgradeCommands
         }));
         output.Say("");
         output.Say(plan.Level == 0 ? "the cluster has used no level above 0, so a downgrade is possible"
-            : $"the cluster has used level {plan.Level}, so no node can run a program of a lower level");
+            : $"the cluster has used level {plan.Level}, so no node can run a program of a lower level (a " +
+                $"release before {CommandLevels.ReleaseOf(plan.Level)})");
         output.Say($"a restart of node {next.Node} is {(next.IsSafe ? "safe" : "not safe")} now");
         foreach (string line in next.Obstacles.Select(one => $"{one.Text}; see '{one.Command}'")
             .Concat(next.Effects))

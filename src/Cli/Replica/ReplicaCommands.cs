@@ -208,8 +208,9 @@ internal static class ReplicaCommands
         catch (ReplicaStoreException wrong) when (OlderReplica.Of(image, wrong) is not null)
         {
             throw new ReplicaStoreException(wrong.Error,
-                $"{image} is older than this boot remembers. If a whole mirror was put back from a backup " +
-                $"or a snapshot, start it with {LocalMirror.AcceptRollback}. Otherwise {wrong.Message}",
+                $"{image} is older than the state that this host last saw. If a whole mirror was put back " +
+                $"from a backup or a snapshot, start it with {LocalMirror.AcceptRollback}. Otherwise " +
+                $"{wrong.Message}",
                 wrong.OffsetBytes);
         }
     }

@@ -86,13 +86,13 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
     /// <summary>Says what a cleared schedule leaves. Only its name tells it from a later one.</summary>
     /// <param name="name">Null for a volume's own schedule.</param>
     public string Remains(string? name = null) =>
-        $"its {Kind}s stay, but a new schedule {Namesake(name)} takes over those of the " +
-        "counts that it sets again, and deletes what exceeds them";
+        $"its {Kind}s stay, but a new schedule {Namesake(name)} takes over the kinds that it also keeps, " +
+        "such as the daily ones, and deletes those beyond its counts";
 
     /// <summary>Says the same to somebody who sets a schedule.</summary>
     public string TakesOver(string? name = null) =>
-        $"it takes over the {Kind}s that an earlier schedule {Namesake(name)} has made for the same kinds " +
-        "of counts, and deletes what exceeds the new counts";
+        $"if there was an earlier schedule {Namesake(name)}, this one takes over its {Kind}s of the same " +
+        "kinds, such as the daily ones, and deletes those beyond the new counts";
 
     public Command List() =>
         new Command("list", "List the named schedules").Runs(async session => session.Answer(
@@ -112,7 +112,7 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
             }));
         }));
 
-    private static string Namesake(string? name) => name is null ? "of this volume's own" : $"named {name}";
+    private static string Namesake(string? name) => name is null ? "for this volume" : $"named {name}";
 
     private IEnumerable<string> VolumesOf(AdminSession session) =>
         (session.Parse.GetValue(_volumes) ?? []).SelectMany(word => word.Split(','));

@@ -52,7 +52,8 @@ internal static class RollbackCommand
             string.Join(
                 "; ", found.Select(one => $"volume {one.Volume} will be as it was at {one.TakenAt:u}")) +
             (request.SkipsUndo
-                ? ", and what was written since is lost" : ", after a snapshot of the present") +
+                ? ", and what was written since is lost"
+                : ", after a snapshot of the present contents is taken") +
             (others.Length == 0
                 ? "" : $". The snapshot was taken with {Phrase.And(others)}, which will not be rolled back"),
             "volume", found[0].Volume);

@@ -54,7 +54,7 @@ internal static class SinceOption
 
         string why = mark.Volume != image.Mark.Volume
             ? "another volume's"
-            : "later than the snapshot, too old, or of a history that was given up";
+            : "later than the snapshot, too old, or from a state of the volume that was discarded";
         throw new CommandException(ExitCode.NotFound,
             $"{name} cannot tell what has changed since that mark, which is {why}",
             "leave out --since to get all data");

@@ -9,7 +9,7 @@ namespace Ublk.Cli.Snapshot;
 internal static class SnapshotTables
 {
     private const string NoBackup =
-        "a snapshot is no backup: it is lost with its volume; see 'qublk backup --help'";
+        "a snapshot is not a backup: it is lost with its volume; see 'qublk backup --help'";
 
     /// <summary>VOLUME@NAME.</summary>
     public static string NameOf(SnapshotView snapshot) => $"{snapshot.Volume}@{snapshot.Name}";
@@ -29,8 +29,8 @@ internal static class SnapshotTables
             if (one.State == SnapshotState.AtRisk)
             {
                 output.Remark(
-                    $"warning: snapshot {NameOf(one)} has fewer copies than a write has. The other " +
-                    "replicas copy it when they are upgraded and in sync, and have room");
+                    $"warning: snapshot {NameOf(one)} has fewer copies than the write quorum. The other " +
+                    "replicas copy it when they are upgraded and in sync, and have space");
             }
         }
     }
@@ -45,7 +45,7 @@ internal static class SnapshotTables
         else
         {
             output.Table(
-                ["SNAPSHOT", "TAKEN", "NODE", "SIZE", "OWN ROOM", "CONSISTENCY", "KIND", "STATE"],
+                ["SNAPSHOT", "TAKEN", "NODE", "SIZE", "OWN SPACE", "CONSISTENCY", "KIND", "STATE"],
                 all.Snapshots.Select(one => new[]
                 {
                     NameOf(one), $"{one.TakenAt:u}", string.Join(',', NodesOf(one).DefaultIfEmpty("-")),
@@ -68,7 +68,7 @@ internal static class SnapshotTables
     {
         output.Row("snapshot", NameOf(one));
         output.Row("taken", $"{one.TakenAt:u}, " + (one.IsScheduled
-            ? "by a schedule; it expires only while that applies" : "by hand; it does not expire"));
+            ? "by a schedule; it expires only while that schedule applies" : "by hand; it does not expire"));
         if (one.Group is { } group)
         {
             output.Row("group", string.Join(", ", group));
@@ -84,7 +84,7 @@ internal static class SnapshotTables
         }
 
         output.Row("size", $"{Sizes.Format(one.SizeBytes)} ({one.SizeBytes} bytes)");
-        output.Row("own room", $"{Sizes.Format(one.OwnBytes)}, " + (one.Method == SnapshotMethod.Reflink
+        output.Row("own space", $"{Sizes.Format(one.OwnBytes)}, " + (one.Method == SnapshotMethod.Reflink
             ? "a reflink: it shares unchanged blocks with the replica" : "a sparse copy"));
         output.Row("mark", one.Mark);
         if (one.Digest is { } digest)
@@ -236,7 +236,7 @@ internal static class SnapshotTables
     }
 
     private static string[] NodesOf(SnapshotView one) =>
-        [.. one.Copies?.Select(copy => copy.Node) ?? [one.Node]];
+        [.. one.Copies?.Select(copy => copy.Node).Distinct(StringComparer.Ordinal) ?? [one.Node]];
 
     private static string Places(SnapshotView one) =>
         NodesOf(one) switch

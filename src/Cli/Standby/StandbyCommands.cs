@@ -61,8 +61,8 @@ internal sealed class StandbyCommands(CompletionNames names)
         };
         var options = new StandbyOptions();
         var command = new Verb("create", "Create a standby of a volume in another cluster",
-            "Use the same command to return to the first site after a promotion. With --wait, it waits for " +
-            "the first recovery point.",
+            "After a promotion, run it at the first site to make the former source a standby. " +
+            "With --wait, it waits for the first recovery point.",
             examples: ["standby create db --from site-a.json --wait"])
         {
             volumes, sources, replicas, disks, Idempotency.IfNotExists,
@@ -115,7 +115,7 @@ internal sealed class StandbyCommands(CompletionNames names)
         string name = begun.Volumes[0];
         bool HasArrived(StandbyView now) => now.Point is not null && (!isNew || now.PointAt != begun.PointAt);
         return wait.UntilAsync(begun, _ => LookAsync(), now => HasArrived(now) ? null
-            : $"standby {name} has received no whole point yet{Phrase.InParentheses(now.Problem)}");
+            : $"standby {name} has received no recovery point yet{Phrase.InParentheses(now.Problem)}");
 
         // Other failures may pass by themselves. One from before this command may have been mended.
         async Task<StandbyView> LookAsync()

@@ -10,7 +10,7 @@ internal static class StandbyTables
 
     /// <summary>What it holds, as the end of a sentence.</summary>
     public static string DataOf(StandbyView standby) => standby.AgeSeconds is { } age
-        ? $"the data of {standby.PointAt:u}, {Durations.Format((long)age)} old" : "no whole point in time";
+        ? $"the data of {standby.PointAt:u}, {Durations.Format((long)age)} old" : "no recovery point";
 
     public static void List(IReadOnlyList<StandbyView> standbys, Output output)
     {
@@ -64,7 +64,7 @@ internal static class StandbyTables
             (standby.Point is null && volume.FilledBytes is { } bytes
                 ? $" ({Sizes.Format(bytes)} are written)" : ""),
         { IsDemoted: true } =>
-            $"read-only, because its standby was to take its place; see 'qublk volume explain {volume.Name}'",
+            $"read-only, because of a switch to its standby; see 'qublk volume explain {volume.Name}'",
         _ => null,
     };
 }

@@ -8,7 +8,7 @@ internal enum DiskState
 {
     /// <summary>Nothing is known to be wrong.</summary>
     Ok,
-    /// <summary>It has no room or no inode left for a new file.</summary>
+    /// <summary>It has no space or no inode left for a new file.</summary>
     Full,
     /// <summary>It refuses to be written.</summary>
     ReadOnly,

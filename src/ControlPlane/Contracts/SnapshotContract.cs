@@ -71,7 +71,7 @@ internal enum SnapshotState
 /// <param name="Node">The node that has it.</param>
 /// <param name="Replica">The replica beside which it lies.</param>
 /// <param name="OwnBytes">
-/// Room that neither the volume nor a newer snapshot has; null if the node does not answer.
+/// Space that neither the volume nor a newer snapshot has; null if the node does not answer.
 /// </param>
 internal sealed record SnapshotCopyView(string Node, uint Replica, long? OwnBytes = null)
 {
@@ -109,7 +109,7 @@ internal sealed record SnapshotView
     /// <summary>The state of its filesystem.</summary>
     public required SnapshotConsistency Consistency { get; init; }
 
-    /// <summary>Room on the node's disk that neither the volume nor a newer snapshot has.</summary>
+    /// <summary>Space on the node's disk that neither the volume nor a newer snapshot has.</summary>
     public required long OwnBytes { get; init; }
 
     /// <summary>Whether a schedule took it, so that it expires.</summary>
@@ -295,7 +295,7 @@ internal sealed record RollbackRequest(IReadOnlyList<string> Snapshots)
 /// <param name="AtRisk">How many of them have too few copies.</param>
 /// <param name="Lost">How many have none.</param>
 /// <param name="NewestAt">When the newest was taken.</param>
-/// <param name="OwnBytes">The room that their copies take on the nodes that answer.</param>
+/// <param name="OwnBytes">The space that their copies take on the nodes that answer.</param>
 internal sealed record SnapshotSummary(
     int Count, int AtRisk, int Lost, DateTimeOffset NewestAt, long OwnBytes)
 {

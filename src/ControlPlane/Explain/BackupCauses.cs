@@ -80,7 +80,7 @@ internal static class BackupCauses
         {
             yield return Findings.Of(FindingCode.BackupFailed, Severity.Warning,
                 $"the last scheduled backup of volume {s.Volume} failed{Phrase.InParentheses(problem)}. It " +
-                "is tried again; to do so now, mend the cause and set the schedule again.",
+                "is tried again; to do so now, fix the cause and set the schedule again.",
                 OperatorCommand.ShowBackups(s.Volume));
         }
     }
@@ -92,7 +92,7 @@ internal static class BackupCauses
         {
             yield return Findings.Of(FindingCode.TrialRestoreFailed, Severity.Warning,
                 $"the last trial restore of volume {s.Volume} failed{Phrase.InParentheses(problem)}, so " +
-                "its backups may be useless. It is tried again after a week; to do so now, mend the cause " +
+                "its backups may be useless. It is tried again after a week; to do so now, fix the cause " +
                 "and set the schedule again.", OperatorCommand.ShowBackups(s.Volume));
         }
     }

@@ -36,7 +36,8 @@ internal static class ClusterCauses
         s.Nodes.Union(s.Voters).Where(node => node.Duplicate is not null).Select(node => Findings.Of(
             FindingCode.NodeDuplicated, Severity.Warning,
             $"{Phrase.OneLine(node.Duplicate!)}. One data directory is a copy of the other. Do not start " +
-            $"the stopped daemon with it again: while node {node.Name} is down, nothing would hold it back.",
+            $"the stopped daemon with it again: while node {node.Name} is down, nothing would keep the " +
+            "copy from running.",
             OperatorCommand.ShowNode(node.Name)));
 
     // Not reported for a single voter: that risk is obvious.

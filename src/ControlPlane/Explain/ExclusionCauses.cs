@@ -38,7 +38,7 @@ internal static class ExclusionCauses
                 $" It could go on with {left}, but the metadata has no majority to record that" +
                 WayToMajority(s),
             _ => string.Concat(s.Excluded.Where(one => one.IsNodeReachable).Select(one =>
-                $" Replica {one.Id} on node {one.Node} cannot stand in: it is excluded, and may lack " +
+                $" Replica {one.Id} on node {one.Node} cannot take over: it is excluded, and may lack " +
                 "acknowledged writes.")),
         };
     }
@@ -174,7 +174,7 @@ internal static class ExclusionCauses
     private static IEnumerable<Finding> Excluded(VolumeSituation s) =>
         s.Phase is VolumePhase.Creating or VolumePhase.Deleting ? []
         : s.Excluded.Select(replica => Findings.Of(FindingCode.ReplicaExcluded, Severity.Warning,
-            $"{replica.Label} is excluded from volume {s.Volume}, and cannot stand in for the other " +
+            $"{replica.Label} is excluded from volume {s.Volume}, and cannot take over from the other " +
             $"replicas; {Return(s, replica)}.{UntilReturn(s)}",
             CommandFor(s, replica)));
 

@@ -5,7 +5,7 @@ internal static partial class FindingCode
 {
     /// <summary>The volume has fewer replicas than are wanted.</summary>
     /// <remarks>
-    /// The cluster adds them when nodes can take them. Start or add a node, or make room on one.
+    /// The cluster adds them when nodes can take them. Start or add a node, or free some space on one.
     /// </remarks>
     public const string ReplicasMissing = "replicas-below-wanted";
 
@@ -17,7 +17,7 @@ internal static partial class FindingCode
     public const string ReplicasSurplus = "replicas-above-wanted";
 
     /// <summary>The volume has <c>--local follow</c>, and its attached node has no replica yet.</summary>
-    /// <remarks>Wait. The node needs room, and the other replicas must be in sync.</remarks>
+    /// <remarks>Wait. The node needs enough free space, and the other replicas must be in sync.</remarks>
     public const string LocalPending = "local-replica-pending";
 
     /// <summary>A scheduled scrub is late by a day, or by its whole period.</summary>

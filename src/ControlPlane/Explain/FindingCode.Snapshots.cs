@@ -10,13 +10,13 @@ internal static partial class FindingCode
     /// <summary>A rollback or a clone cannot be finished, because its snapshot is lost or damaged.</summary>
     /// <remarks>
     /// Run <c>qublk snapshot rollback VOLUME@NAME</c> with the snapshot that undoes it, or with another one.
-    /// Delete a clone.
+    /// If the volume is a new clone, delete it instead.
     /// </remarks>
     public const string RestoreFailed = "restore-failed";
 
     /// <summary>Snapshots have fewer copies than the write quorum.</summary>
     /// <remarks>
-    /// Bring the replicas back, or make room: delete snapshots, or raise <c>serve --snapshot-room</c>.
+    /// Bring the replicas back, or free some space: delete snapshots, or raise <c>serve --snapshot-room</c>.
     /// </remarks>
     public const string SnapshotsAtRisk = "snapshots-at-risk";
 
@@ -27,6 +27,8 @@ internal static partial class FindingCode
     public const string SnapshotsDamaged = "snapshots-damaged";
 
     /// <summary>No node has a copy of some manual snapshots.</summary>
-    /// <remarks>The events say why. Run <c>qublk snapshot delete VOLUME@NAME</c> to forget each.</remarks>
+    /// <remarks>
+    /// The events say why. Run <c>qublk snapshot delete VOLUME@NAME</c> to remove each from the list.
+    /// </remarks>
     public const string SnapshotsLost = "snapshots-lost";
 }

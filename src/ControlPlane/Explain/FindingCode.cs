@@ -152,7 +152,10 @@ internal static partial class FindingCode
     /// <remarks>Wait. <c>qublk volume show VOLUME</c> shows the progress.</remarks>
     public const string ServedWhileCopying = "served-while-copying";
 
-    /// <summary>Only one replica is sure to have every acknowledged write, or one goes on alone.</summary>
+    /// <summary>
+    /// Only one replica is sure to have every acknowledged write, or the volume runs on one replica because
+    /// the others are excluded.
+    /// </summary>
     /// <remarks>Restore the others. Do not stop or change its node until another is back in sync.</remarks>
     public const string OneCompleteReplica = "one-complete-replica";
 
@@ -225,7 +228,8 @@ internal static partial class FindingCode
     /// <summary>A replica's disk returns I/O errors.</summary>
     /// <remarks>
     /// Check the disk. If it is faulty, run <c>qublk volume replace-replica VOLUME REPLICA</c>, but only if
-    /// the finding says that it can be replaced.
+    /// the finding says that it can be replaced. If no other node or disk can take the replica, first add a
+    /// disk to its node.
     /// </remarks>
     public const string ReplicaDiskFailed = "replica-disk-failed";
 
@@ -273,7 +277,9 @@ internal static partial class FindingCode
     /// <remarks>No action is needed. It resyncs when the volume is served.</remarks>
     public const string ReplicaMemoryLost = "replica-memory-lost";
 
-    /// <summary>The volume goes on without a replica, which returns after 10 s in sync.</summary>
+    /// <summary>
+    /// The volume goes on without a replica. That replica counts again when it has been in sync for 10 s.
+    /// </summary>
     /// <remarks>Start its node, end its maintenance, or attach the volume, as the finding says.</remarks>
     public const string ReplicaExcluded = "replica-excluded";
 
@@ -316,7 +322,11 @@ internal static partial class FindingCode
     public const string BackupOverdue = "backup-overdue";
 
     /// <summary>The node that runs the backup schedule is silent, or was removed or replaced.</summary>
-    /// <remarks>Start that node, or set the schedule again on another. No node takes it over.</remarks>
+    /// <remarks>
+    /// Start that node, or set the schedule again on another. If the node has left the cluster, or stays
+    /// silent for the time of the setting <c>rebuild</c>, another node takes the schedule over, provided that
+    /// it finds the last backup and the key files at the same paths.
+    /// </remarks>
     public const string BackupNodeAway = "backup-node-away";
 
     /// <summary>The last scheduled backup failed, or could not delete the old ones.</summary>
@@ -324,11 +334,13 @@ internal static partial class FindingCode
     public const string BackupFailed = "backup-failed";
 
     /// <summary>The last trial restore failed. The backups may be useless.</summary>
-    /// <remarks><c>qublk backup verify REPO</c> says which backups are whole.</remarks>
+    /// <remarks><c>qublk backup verify REPO</c> says which backups are intact.</remarks>
     public const string TrialRestoreFailed = "trial-restore-failed";
 
     /// <summary>A new volume does not yet have all the data of its source, and cannot be used.</summary>
-    /// <remarks>Wait. If the command that creates it was cut off, repeat it or delete the volume.</remarks>
+    /// <remarks>
+    /// Wait. If the command that creates it was interrupted, repeat it or delete the volume.
+    /// </remarks>
     public const string Filling = "filling";
 
     // Where replicas are.

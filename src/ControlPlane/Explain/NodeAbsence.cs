@@ -69,7 +69,7 @@ internal sealed class NodeAbsence(
         }
         else
         {
-            why = "it takes three nodes to do without a voter";
+            why = "the cluster needs three nodes to survive the loss of a voter";
         }
 
         return new Stop(

@@ -35,7 +35,7 @@ internal static class PolicyCauses
                 $"{has} The cluster removes one when enough others are in sync.",
                 OperatorCommand.Show(s.Volume))
             : Findings.Of(FindingCode.ReplicasMissing, Severity.Warning,
-                $"{has} " + (s.HasSpareNode ? "The cluster adds one if another node has room for it."
+                $"{has} " + (s.HasSpareNode ? "The cluster adds one if another node has space for it."
                     : "No other node can take one now; the cluster adds it when one can."),
                 s.HasSpareNode ? OperatorCommand.Status : OperatorCommand.ListNodes);
     }
@@ -88,8 +88,8 @@ internal static class PolicyCauses
         {
             yield return Findings.Of(FindingCode.LocalPending, Severity.Note,
                 $"node {s.AttachedNode} reads volume {s.Volume} over the network. A replica moves there " +
-                "after some minutes, if that node has room and the others are in sync; one that the " +
-                "failure domains need stays.", OperatorCommand.Show(s.Volume));
+                "after some minutes, if that node has space and the others are in sync, unless the volume " +
+                "would then be in fewer failure domains.", OperatorCommand.Show(s.Volume));
         }
     }
 

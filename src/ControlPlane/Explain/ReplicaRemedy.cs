@@ -20,8 +20,9 @@ internal static class ReplicaRemedy
         {
             Replacement.Safe when !s.HasPlaceFor(replica) => (
                 "The other replicas have every acknowledged write, but no node is free for a replacement. " +
-                "Once its disk works, remove this replica, which deletes its files, and rebuild it with " +
-                $"{OperatorCommand.AddReplica(s.Volume, replica.Node, quorum)}.",
+                $"If you add a disk to node {replica.Node}, replace-replica can rebuild the replica there. " +
+                "Otherwise, once its own disk works, remove this replica, which deletes its files, and " +
+                $"rebuild it with {OperatorCommand.AddReplica(s.Volume, replica.Node, quorum)}.",
                 OperatorCommand.RemoveReplica(s.Volume, replica.Id)),
             Replacement.Safe => (
                 "The other replicas have every acknowledged write, so this one can be replaced.",

@@ -18,7 +18,7 @@ internal static class StandbyCauses
 
         string has = standby.AgeSeconds is { } age
             ? $"has the data of {standby.PointAt:u}, which is {Durations.Format((long)age)} old"
-            : "has no whole point in time";
+            : "has no recovery point";
         string why = WhyBehind(standby);
         if (standby.Fallback is not null)
         {
@@ -68,7 +68,7 @@ internal static class StandbyCauses
             yield return Findings.Of(FindingCode.StandbyDiverged, Severity.Note,
                 $"snapshot {name} keeps what standby {s.Volume} had before it began to follow, with " +
                 "writes that its source may lack. " + (standby.Point is null
-                    ? "It is the only whole state until a point has arrived."
+                    ? "It is the only complete state until a recovery point has arrived."
                     : "Delete it when you have saved what you need."),
                 OperatorCommand.ListSnapshots(s.Volume));
         }
@@ -79,8 +79,8 @@ internal static class StandbyCauses
         if (s.Facts.View.IsDemoted == true)
         {
             yield return Findings.Of(FindingCode.Demoted, Severity.Warning,
-                $"volume {s.Volume} is read-only, because its standby in another cluster was to take its " +
-                $"place. To follow that one, use 'qublk standby create {s.Volume} --from ACCESS'. Only if " +
+                $"volume {s.Volume} is read-only, because of a switch to its standby in another cluster. " +
+                $"To follow that one, use 'qublk standby create {s.Volume} --from ACCESS'. Only if " +
                 "none of its standbys was promoted or is switching (see 'qublk standby list' in their " +
                 $"clusters), make this one writable again with 'qublk standby promote {s.Volume} --force'.",
                 null);

@@ -72,7 +72,7 @@ internal static partial class ClusterMachine
         if (volume.Sharing is not { } sharing || sharing.Standby.Node != want.Node)
         {
             return Change.Not(CommandStatus.Conflict,
-                $"node {want.Node} is no standby of volume {volume.Name}");
+                $"node {want.Node} is not the destination node of volume {volume.Name}");
         }
 
         return To(state, volume with
@@ -88,7 +88,8 @@ internal static partial class ClusterMachine
         Find(state, pass.Volume, out VolumeRecord volume) ??
         (volume.Sharing is { IsTurnWanted: true } && volume.Attachment!.Epoch == pass.Epoch
             ? To(state, Swapped(volume))
-            : Change.Not(CommandStatus.Conflict, $"the turn of volume {volume.Name} has changed meanwhile"));
+            : Change.Not(CommandStatus.Conflict,
+                $"the writer of shared volume {volume.Name} has changed meanwhile"));
 
     private static VolumeRecord Swapped(VolumeRecord volume) => volume with
     {

@@ -85,8 +85,8 @@ internal static partial class ClusterMachine
         (standby is { IsReceiving: false, Point: { } point } && standby.VolumesIn(state).FirstOrDefault(
             volume => volume.Snapshot(point.Name)?.IsSafe(state, volume) != true) is { } bare
             ? Change.Not(CommandStatus.Refused,
-                $"snapshot {bare.Name}@{point.Name} has too few copies to stand in while the volume " +
-                $"changes; see 'qublk snapshot list {bare.Name}'")
+                $"snapshot {bare.Name}@{point.Name} has too few copies, so the next round waits until a " +
+                $"write quorum of replicas has one; see 'qublk snapshot list {bare.Name}'")
             : Change.To(WithStandby(state, standby, standby with { IsReceiving = true })));
 
     private static Change Apply(ClusterState state, EndRound end) =>
@@ -168,8 +168,8 @@ internal static partial class ClusterMachine
         volume.Readable(point.Name, state)?.Id == key.Snapshot
         ? Change.Not(CommandStatus.Refused,
             $"snapshot {volume.Name}@{point.Name} " + (point.IsFallback
-                ? "is the only whole state of a standby, and stays until that has received a point"
-                : "is the newest point of a standby, and stays until that has a newer one"))
+                ? "is the only complete state of a standby, and stays until the standby has a recovery point"
+                : "is the newest point of a standby, and stays until the standby has a newer one"))
         : null;
 
     private static Change NoPoint(ClusterState state, StandbyRecord standby) =>

@@ -110,12 +110,21 @@ internal static class CommandLevels
         }
     }
 
+    /// <summary>The first release that supports a level.</summary>
+    public static string ReleaseOf(int level) => level switch
+    {
+        0 => "0.1",
+        <= ClusterRules.WitnessLevel => "0.2",
+        <= ClusterRules.StandbyLevel => "0.3",
+        _ => "0.4",
+    };
+
     /// <summary>A message that says why a level cannot be used now; null if it can.</summary>
     public static string? ProblemOf(IEnumerable<NodeLevel> nodes, int level) => nodes
         .Where(node => node.HoldsBack(level))
         .Select(node => node.Level is null ? $"node {node.Name} keeps the metadata, and does not answer"
-            : $"node {node.Name} runs an older program, which does not support this; update it first, " +
-            "see 'qublk upgrade plan'")
+            : $"node {node.Name} runs an older program, but this needs release {ReleaseOf(level)} or " +
+            "later; update it first, see 'qublk upgrade plan'")
         .FirstOrDefault();
 
     /// <summary>Tells an operator that this program is too old.</summary>

@@ -45,7 +45,7 @@ internal readonly record struct NodeCapacity(
     /// <summary>Advice for an operator on a lack of space.</summary>
     /// <param name="overcommit">A sufficient overcommit factor; null if there is none.</param>
     public static string Remedy(double? overcommit) => overcommit is not { } factor
-        ? "make room, or add a node"
-        : "make room, add a node, or allow volumes to overcommit disk space: qublk cluster set " +
+        ? "free some space, or add a node"
+        : "free some space, add a node, or allow volumes to overcommit disk space: qublk cluster set " +
         $"--overcommit {factor.ToString(CultureInfo.InvariantCulture)}";
 }

@@ -137,11 +137,11 @@ internal static class StandbyRules
             problem.Contains("no room", StringComparison.Ordinal));
 
     public static string NoPoint(string volume) =>
-        $"standby {volume} has no whole point in time; see 'qublk volume explain {volume}'";
+        $"standby {volume} has no recovery point; see 'qublk volume explain {volume}'";
 
     /// <summary>Why a demoted source refuses a standby that is not recorded as its successor.</summary>
     public static string DemotedFor(string volume, string? successor) => successor is null or UnnamedSuccessor
-        ? $"volume {volume} {WasDemoted} a standby that an older program did not record. If no other " +
+        ? $"volume {volume} {WasDemoted} a standby that release 0.3 did not record. If no other " +
             "standby has taken its place, make it writable again, which loses nothing: run 'qublk standby " +
             $"promote {volume} --force' in the source cluster, not here. Then repeat your command here"
         : $"volume {volume} {WasDemoted} another standby, which may have taken its place and have newer " +
@@ -155,6 +155,6 @@ internal static class StandbyRules
         $"volume {volume} is a standby of another cluster's volume; see 'qublk standby list'";
 
     public static string Demoted(string volume) =>
-        $"volume {volume} is read-only, because its standby in another cluster was to take its place; " +
+        $"volume {volume} is read-only, because of a switch to its standby in another cluster; " +
         $"see 'qublk volume explain {volume}'";
 }

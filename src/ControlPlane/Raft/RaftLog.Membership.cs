@@ -95,11 +95,7 @@ internal sealed partial class RaftLog
 
                 if (!isDone)
                 {
-                    if (prepare is not null)
-                    {
-                        await prepare();
-                    }
-
+                    await (prepare?.Invoke() ?? Task.CompletedTask);
                     await AddAsync(to, cancellationToken);
                 }
             },

@@ -52,7 +52,7 @@ internal sealed class LeaderElection(
                 await working;
             }
 
-            log.Said("this controller leads no more");
+            log.Said("this controller is no longer the leader");
         }
     }
 

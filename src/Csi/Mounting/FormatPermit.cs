@@ -43,6 +43,6 @@ internal sealed record FormatPermit(AdminClient Daemon, string Volume, string Va
         bool holdsData = survey.Replicas.Any(one => one.HoldsData == true);
         return holdsData || survey.Replicas.Count(one => one.HoldsData is null) < volume.WriteQuorum
             ? holdsData : throw CsiErrors.Fail(StatusCode.Unavailable,
-                $"volume {volume.Name} is not formatted yet: too few replicas tell that it is empty");
+                $"volume {volume.Name} is not formatted yet: too few replicas confirm that it is empty");
     }
 }

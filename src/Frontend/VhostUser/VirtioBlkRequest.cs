@@ -41,7 +41,7 @@ internal sealed class VirtioBlkRequest(VirtioBlkDevice device, int slot) : IBloc
 
         if (_chain.ReadableBytes < HeaderBytes || _chain.LengthBytes == _chain.ReadableBytes)
         {
-            throw new VhostUserException("a request lacks its header, or room for its status");
+            throw new VhostUserException("a request lacks its header, or space for its status");
         }
 
         Span<byte> header = stackalloc byte[(int)Math.Min(_chain.ReadableBytes, HeaderBytes + RangeBytes)];

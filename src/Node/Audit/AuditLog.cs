@@ -172,7 +172,7 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
         {
             // A quick restart is over before any other node notices it.
             Add("daemon-died", _node.Name,
-                $"the daemon of node {_node.Name} did not stop in order: it crashed or was killed, or its " +
+                $"the daemon of node {_node.Name} did not stop cleanly: it crashed or was killed, or its " +
                 "host went down; it runs again; see 'journalctl -u qublk' there");
         }
 

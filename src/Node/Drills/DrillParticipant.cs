@@ -181,7 +181,7 @@ internal sealed class DrillParticipant(DrillContext services)
         if (await DrillContext.ProblemOfAsync(AttachAsync()) is { } problem)
         {
             _ = await DrillContext.ProblemOfAsync(services.RecordAsync(request.Drill, "stuck",
-                $"a move was cut off ({problem}); to mend it: qublk volume attach {former.Volume}"));
+                $"a move was interrupted ({problem}); to fix that: qublk volume attach {former.Volume}"));
         }
     }
 

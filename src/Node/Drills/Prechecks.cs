@@ -58,7 +58,7 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
         yield return Check("point", $"standby {name} has a whole point in time", standby is null
             ? [$"volume {name} is no standby; see 'qublk standby list'"]
             : Unless(standby.WholePointIn(facts.State) is not null,
-                $"standby {name} has no whole point in time; see 'qublk volume explain {name}'"));
+                $"standby {name} has no recovery point; see 'qublk volume explain {name}'"));
     }
 
     private IEnumerable<Precheck> OfNodes()
@@ -81,7 +81,7 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
         ]);
         yield return Check("space", "10 % of each disk is free",
             nodes.SelectMany(node => node.AllDisks()).Where(disk => disk.FreeBytes < disk.TotalBytes / 10)
-                .Select(disk => $"less than 10 % of {disk.Title()} is free: make room"));
+                .Select(disk => $"less than 10 % of {disk.Title()} is free: free some space"));
         yield return Check("clocks", "each node's clock is known within 50 ms",
             facts.Clocks.Where(clock => clock.Value is not { UncertaintyNs: <= MostUncertaintyNs } &&
                     (clock.Value is null || !IsWitness(clock.Key)))

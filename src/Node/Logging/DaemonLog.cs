@@ -49,7 +49,8 @@ internal sealed class DaemonLog : ILoggerFactory
 
     private static LogRecord LossReport(long lost) => new(
         LogLevel.Warning, "qublk", new EventId(71, "RecordsLost"),
-        new LogValues($"lost {lost} records of this log, because its output took none", [new("Lost", lost)]),
+        new LogValues($"lost {lost} records of this log, because its output was blocked",
+            [new("Lost", lost)]),
         Failure: null);
 
     private void OnCrash(object sender, UnhandledExceptionEventArgs crash) => Dispose();

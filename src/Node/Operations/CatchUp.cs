@@ -55,7 +55,7 @@ internal sealed class CatchUp(ClusterAccess cluster, VolumeWork target, JobWork 
             if (volume?.Attachment is not { IsTemporary: true } ||
                 time.GetElapsedTime(seenAt) > JobWork.GoneAfter)
             {
-                return "the volume's next writer does what is left";
+                return "the volume's next writer will finish the resync";
             }
 
             ReplicaRecord[] late = [.. awaited.Intersect(volume.Replicas).Where(replica =>

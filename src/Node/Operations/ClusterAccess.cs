@@ -177,7 +177,7 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         // An older release deletes whatever it is asked to.
         request.Cause == RemovalCause.Leftover &&
         !(await AgentOf(node).ReportAsync(cancellationToken)).DecidesRemovals
-            ? "that node runs an older release, which cannot tell whether the data is needed"
+            ? "that node runs release 0.2 or older, which cannot tell whether the data is needed"
             : (await Node.Rpcs.AskAsync(MemberOf(node), PeerRemovalRequest.Rpc, request, cancellationToken))
                 .ReasonToKeep;
 

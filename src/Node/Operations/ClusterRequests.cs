@@ -80,10 +80,29 @@ internal static class ClusterRequests
         var disks = DiskChoice.For(observed.State, observed.Rooms, volume);
         uint node = step.Node ?? (step.Leaving is { } leaving && disks.HasRoomBeside(volume, leaving)
             ? leaving.Node
-            : Placement.Require(
-                observed.State, disks.Best, [.. volume.Replicas.Select(replica => replica.Node)], 1, least: 1,
-                volume.Configuration.SizeBytes, DomainSpread.Prefer)[0]);
+            : ChooseOtherNode(observed.State, disks, volume, step.Leaving));
         return new ReplicaSpecification(node, step.Incarnation!) { Disk = disks.On(node, step.Leaving) };
+    }
+
+    private static uint ChooseOtherNode(
+        ClusterState state, DiskChoice disks, VolumeRecord volume, ReplicaRecord? leaving)
+    {
+        try
+        {
+            return Placement.Require(
+                state, disks.Best, [.. volume.Replicas.Select(replica => replica.Node)], 1, least: 1,
+                volume.Configuration.SizeBytes, DomainSpread.Prefer)[0];
+        }
+        catch (CommandException refusal) when (leaving is not null &&
+            state.Node(leaving.Node) is { Standing: NodeStanding.Active } own &&
+            disks.Best.Any(disk => disk.Node == own.Id))
+        {
+            throw new CommandException(
+                refusal.Code, refusal.Message, $"or add a disk to node {own.Name}, and repeat the command")
+            {
+                Reason = refusal.Reason,
+            };
+        }
     }
 
     public static Task StandAsync(

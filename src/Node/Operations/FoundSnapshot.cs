@@ -78,7 +78,7 @@ internal sealed record FoundSnapshot(
     public RestoreRecord NewRestore() => IsRecorded ? new(HexIds.NextText(), Key, Title)
         : throw new CommandException(ExitCode.Busy,
             $"nothing was changed: snapshot {Title} is not recorded in the metadata yet. Its node records " +
-            "it when all nodes are upgraded",
+            "it when all nodes run release 0.3 or later",
             "see 'qublk upgrade plan'")
         {
             Reason = Reasons.OldProgram,

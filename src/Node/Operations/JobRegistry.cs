@@ -66,7 +66,7 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
         {
             Task changed = Changed;
             JobRecord job = Find(id) ?? throw new CommandException(
-                ExitCode.NotFound, $"there is no job {id}, or it ended long ago", "see 'qublk status'");
+                ExitCode.NotFound, $"there is no job {id}, or it ended long ago", "see 'qublk job list'");
             JobView view = ViewOf(job, await ProgressAsync(job, cancellationToken));
             if (view.Version != version || !job.IsRunning || time.GetElapsedTime(start) > s_waitLimit)
             {

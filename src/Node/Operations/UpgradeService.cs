@@ -78,7 +78,8 @@ internal sealed class UpgradeService(
             throw new CommandException(ExitCode.Busy,
                 $"nothing was changed: {problem}. A restart of the daemon needs no maintenance. For a " +
                 $"reboot, run 'qublk node cordon {node.Name}', move each attached volume with " +
-                "'qublk volume move VOLUME NODE', and be back before the setting 'rebuild' has passed");
+                "'qublk volume move VOLUME NODE', and bring the node back within the time of the setting " +
+                "'rebuild'");
         }
 
         ObservedCluster now = await cluster.ObserveAsync(

@@ -85,7 +85,7 @@ internal sealed class JoinClient(JoinToken token)
             ? new CommandException(ExitCode.Busy,
                 $"the node is not admitted: the node at {address} runs an older program, which does not " +
                 "support a witness",
-                "update all nodes first, see 'qublk upgrade plan'")
+                "upgrade all nodes to release 0.2 or later first, see 'qublk upgrade plan'")
             : told;
 
     // The peer is not authenticated yet, so only what the token proves is accepted. The authority may have

@@ -43,7 +43,7 @@ internal sealed class JoinPlanner(
         if (!await levels.AllowsAsync(ClusterRules.JobsLevel, cancellationToken))
         {
             return old is null ? admit : throw new CommandException(ExitCode.Busy,
-                "a node can be replaced only after all nodes have run this release",
+                "a node can be replaced only after all nodes have run release 0.2 or later",
                 "join under a new name, and replace each replica");
         }
 

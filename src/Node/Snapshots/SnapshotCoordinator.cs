@@ -74,8 +74,8 @@ internal sealed class SnapshotCoordinator(
                 if (attempt >= MostAttempts)
                 {
                     throw new CommandException(ExitCode.Busy,
-                        "no snapshot was taken: the volumes could not be cut within the 200 ms for which " +
-                        "their writes may wait",
+                        "no snapshot was taken: the volumes could not be captured within the 200 ms for " +
+                        "which their writes may wait",
                         "try again when their nodes are less busy");
                 }
 
@@ -148,8 +148,8 @@ internal sealed class SnapshotCoordinator(
         if ((await TellAsync(SnapshotRpcs.Thaw)).Contains(false))
         {
             throw new CommandException(ExitCode.Failure,
-                "no snapshot was taken: a filesystem was thawed before the cut was made, as it is 10 s " +
-                "after its freeze began",
+                "no snapshot was taken: a filesystem was thawed before the snapshot was made, because a " +
+                "freeze lasts at most 10 s",
                 "try again");
         }
     }

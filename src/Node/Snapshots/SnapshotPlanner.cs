@@ -47,7 +47,8 @@ internal sealed class SnapshotPlanner(
         if (!IsReplicated && request.Copies > 1)
         {
             throw new CommandException(ExitCode.Busy,
-                "no snapshot was taken: it can have one copy until all nodes are known to be upgraded",
+                "no snapshot was taken: it can have only one copy until all nodes are known to run release " +
+                "0.3 or later",
                 "see 'qublk upgrade plan'") { Reason = Reasons.OldProgram };
         }
 
@@ -171,7 +172,8 @@ internal sealed class SnapshotPlanner(
         if (writer is not null && SnapshotInventory.IsOld(look.ReportOf(writer.Id)))
         {
             throw Refusal(volume,
-                $"its host {writer.Name} runs a release without snapshots", "see 'qublk upgrade plan'");
+                $"its host {writer.Name} runs release 0.1, which has no snapshots",
+                "see 'qublk upgrade plan'");
         }
 
         // An attach without a quorum would hold up the node's other attaches for half a minute.

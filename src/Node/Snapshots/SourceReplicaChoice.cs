@@ -91,17 +91,17 @@ internal sealed record SourceReplicaChoice(IReadOnlyList<Candidate> Candidates, 
 
     private string? ObstacleOf(Candidate one) => one switch
     {
-        { IsOld: true } => "is served by a release without snapshots (see 'qublk upgrade plan')",
+        { IsOld: true } => "is served by release 0.1, which has no snapshots (see 'qublk upgrade plan')",
         { RoomBytes: null } => "does not answer",
         { NewestAt: null } when IsKept && Copies is null && Keepers.Count() >= MostKeepers =>
-            $"may keep none while {Phrase.And(Keepers.Select(keeper => keeper.Node))} " +
+            $"may keep no snapshot while {Phrase.And(Keepers.Select(keeper => keeper.Node))} " +
             $"{(Keepers.Count() == 1 ? "has" : "have")} snapshots of this volume",
         { IsOfHost: true } when !AllowsHost && Copies is null =>
             "is on the volume's host, whose writes it would slow (allow that with --local)",
         { IsLeaving: true } when IsKept && Copies is null => "is about to be removed",
         { IsDamaged: true } => $"has damaged blocks (repair them with 'qublk volume scrub {Volume}')",
         { RoomBytes: <= 0 } when IsKept => // A temporary cut needs none until the volume is written.
-            $"has no room ({one.Shortage ?? "its disk is nearly full, or its snapshots have their share"})",
+            $"has no space ({one.Shortage ?? "its disk is nearly full, or snapshots are at their limit"})",
         { IsInSync: false } => Behind,
         _ => null,
     };

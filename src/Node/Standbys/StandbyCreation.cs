@@ -167,7 +167,8 @@ internal sealed class StandbyCreation(
 
         return kept.All(one => one.State == SnapshotState.Safe) ? name : throw new CommandException(
             ExitCode.Busy,
-            $"{stays} too few replicas have room for snapshot {name}", "make room, and repeat");
+            $"{stays} too few replicas have space for snapshot {name}",
+            "free some space, and repeat the command");
     }
 
     private async Task SetDemotedAsync(string[] volumes, bool isDemoted)

@@ -134,7 +134,8 @@ internal sealed class AttachmentState(
             ClusterState state = await host.Metadata.ReadAsync(ending);
             if (state.Volume(Name)?.IsStandbyNode(host.Node.Value) == true)
             {
-                throw new InvalidOperationException($"the other node of volume {Name} has the turn");
+                throw new InvalidOperationException(
+                    $"the other node that shares volume {Name} is its writer now");
             }
 
             if (LossIn(state) is null)

@@ -138,7 +138,7 @@ internal sealed class VolumeHandover(VolumeServices host, AttachmentState attach
             own.Epoch != attachment.Epochs.First)
         {
             throw new InvalidOperationException(
-                $"the turn of volume {attachment.Name} has changed meanwhile");
+                $"the writer of shared volume {attachment.Name} has changed meanwhile");
         }
 
         if (await DrainAsync(writer, () => host.Run.KeepStandby(attachment.Name)))

@@ -111,7 +111,7 @@ internal sealed partial class Overlay
             }
             else if (SavedBytes + Grain > _cut.RoomBytes)
             {
-                Drop($"the volume has changed by more than the {_cut.RoomBytes} bytes of room for snapshots");
+                Drop($"the volume has changed by more than the {_cut.RoomBytes} bytes of snapshot space");
             }
             else
             {

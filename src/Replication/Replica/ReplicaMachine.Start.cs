@@ -26,7 +26,7 @@ public sealed partial class ReplicaMachine
         if (result != AppendResult.Queued)
         {
             throw new ReplicaStoreException(
-                ReplicaStoreError.Failed, "the metadata ring has no room to record the replica's opening");
+                ReplicaStoreError.Failed, "the metadata ring has no space to record the replica's opening");
         }
 
         _context.Log.Issue();
@@ -61,7 +61,7 @@ public sealed partial class ReplicaMachine
         if (_start.Stage == StartStage.Waiting && !_context.Log.IsCheckpointing)
         {
             End(_start.Session, CloseReason.Overloaded,
-                "the replica's metadata ring has no room to record its missing regions");
+                "the replica's metadata ring has no space to record its missing regions");
         }
     }
 

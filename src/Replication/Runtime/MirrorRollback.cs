@@ -34,8 +34,8 @@ internal static class MirrorRollback
                 $"read the copy alone: qublk local attach --read-only {ShellWord.Quote(copy.Image)}");
         }
 
-        string finding = "older than this boot remembers, as after restoring a backup or a snapshot " +
-            $"({string.Join(", ", older.Select(replica => replica.Image))})";
+        string finding = "older than the state that this host last saw, as after restoring a backup or a " +
+            $"snapshot ({string.Join(", ", older.Select(replica => replica.Image))})";
         string[] unseen = [.. found.Problems.Where((_, place) => places[place] is null).OfType<string>()];
         if (unseen.Length > 0)
         {

@@ -38,5 +38,6 @@ public sealed record OlderReplica(string Image, HistoryPoint Holds, ulong Rememb
     internal static string? RefusalOf(ReplicaFiles files) =>
         files.Opened.Trust == LivePageTrust.Trusted &&
         files.Live.Page.Applied.Epoch > files.Opened.State.History.Last.Epoch
-            ? $"{files.Path} is older than this boot remembers; {StoreFiles.Replace(files.Path)}" : null;
+            ? $"{files.Path} is older than the state that this host last saw; " +
+                $"{StoreFiles.Replace(files.Path)}" : null;
 }

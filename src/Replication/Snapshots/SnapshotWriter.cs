@@ -104,7 +104,7 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
         {
             if (!isZeros && !hasRoom(length))
             {
-                throw new SnapshotException("the room for snapshots on the replica's disk is used up");
+                throw new SnapshotException("the space for snapshots on the replica's disk is used up");
             }
 
             int result = isZeros

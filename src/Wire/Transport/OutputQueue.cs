@@ -73,7 +73,7 @@ internal sealed class OutputQueue(RingTransport transport)
         ArgumentOutOfRangeException.ThrowIfNegative(bytes);
         if (bytes > 0 && (!_isLent || bytes > _block!.FreeBytes))
         {
-            throw new InvalidOperationException("more was written than there was room for");
+            throw new InvalidOperationException("more was written than there was space for");
         }
 
         _isLent = false;

@@ -17,7 +17,8 @@ public sealed class DiskTests
             TestNode alpha = cluster.Alpha;
             await alpha.ServeAsync("db");
             await using BlockLoad load = await BlockLoad.StartAsync(alpha.SocketOf("db"), "db");
-            (await alpha.AskAsync("disk", "drain", "data")).Refused(1, "still draining", "qublk disk add");
+            (await alpha.AskAsync("disk", "drain", "data"))
+                .Refused(1, "add a disk to node alpha", "still draining", "qublk disk add");
             await alpha.TellsAsync("db", "replica-misplaced");
             (await alpha.AskAsync("disk", "remove", "data")).Refused(6, "has a replica of volume db");
             (await alpha.AskAsync("disk", "add", alpha.Run)).Refused(6, "same filesystem");

@@ -41,7 +41,7 @@ public sealed class WitnessFindingTests
             (await beta.AskAsync("volume", "attach", "db", "--nbd", "--takeover", "--yes"))
                 .Refused(8, "nothing was changed", "excluded");
             JsonElement waits = await beta.FindingAsync("db", "takeover-impossible");
-            Assert.Contains("node beta cannot stand in", $"{waits}", StringComparison.Ordinal);
+            Assert.Contains("node beta cannot take over", $"{waits}", StringComparison.Ordinal);
             Assert.Contains("--keep beta --is-off alpha", $"{waits}", StringComparison.Ordinal);
             Assert.Same(alpha, cluster.HostOf(waits));
         });

@@ -100,9 +100,10 @@ public sealed class RestoreTests
             _ = await alpha.RefusalOfAsync("POST", "volumes/copy/fills", $$"""{"id":"{{id}}"}""");
             await cluster.Disks[0].LeaveAsync(Mebibyte / 2);
 
+            const string Raw = "application/octet-stream";
             string write = $"volumes/copy/fills/{id}/bytes/0", bytes = new('x', 1 << 20);
-            Assert.Equal("no-space", (await alpha.RefusalOfAsync("PUT", write, bytes)).Reason);
-            Assert.Equal("no-space", (await alpha.RefusalOfAsync("PUT", write, bytes)).Reason);
+            Assert.Equal("no-space", (await alpha.RefusalOfAsync("PUT", write, bytes, Raw)).Reason);
+            Assert.Equal("no-space", (await alpha.RefusalOfAsync("PUT", write, bytes, Raw)).Reason);
             Assert.Equal(
                 "no-space", (await alpha.RefusalOfAsync("POST", $"volumes/copy/fills/{id}/end")).Reason);
         });

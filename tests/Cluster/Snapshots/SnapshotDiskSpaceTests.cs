@@ -91,7 +91,7 @@ public sealed class SnapshotDiskSpaceTests
             await node.UntilLoggedAsync("snapshot-dropped: snapshot db@one");
             _ = await node.FillAsync("db", 24, seed: 3);
             Assert.Empty(node.SnapshotFiles());
-            await node.TakeAsync(s_one with { Name = "two" }).IsRefusedAsync(ExitCode.Busy, "has no room");
+            await node.TakeAsync(s_one with { Name = "two" }).IsRefusedAsync(ExitCode.Busy, "has no space");
         });
     }
 

@@ -46,12 +46,12 @@ public sealed class SnapshotTests
             await alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 2 * Mebibyte });
             byte[] written = await alpha.FillAsync("db", 2, seed: 1);
             await alpha.TakeAsync(Of("db")).IsRefusedAsync(
-                ExitCode.Busy, "on beta is served by a release without snapshots", "--local");
+                ExitCode.Busy, "on beta is served by release 0.1", "--local");
             Assert.Equal("alpha", (await alpha.TakeAsync(Of("db", "one") with { Local = true }))[0].Node);
             Assert.Empty((await client.CallAsync(SnapshotApi.Snapshots, default)).Unanswered);
             _ = await client.CallAsync(VolumeApi.MoveVolume.For("db"), new MoveRequest("beta"), default);
             await alpha.TakeAsync(Of("db")).IsRefusedAsync(
-                ExitCode.Busy, "its host beta runs a release without snapshots");
+                ExitCode.Busy, "its host beta runs release 0.1");
             AreSame(written, await alpha.BytesAsync("db@one"));
             await GuardedAsync(cluster);
         });

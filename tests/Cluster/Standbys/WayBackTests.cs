@@ -62,8 +62,8 @@ public sealed class WayBackTests
         await b.KillAsync();
 
         string kept = Assert.Single(await a.NamesAsync());
-        (await a.AskAsync("snapshot", "delete", kept, "--yes")).Refused(6, "the only whole state");
-        (await a.AskAsync("standby", "promote", "db")).Refused(6, "no whole point");
+        (await a.AskAsync("snapshot", "delete", kept, "--yes")).Refused(6, "only complete state");
+        (await a.AskAsync("standby", "promote", "db")).Refused(6, "no recovery point");
         Assert.Contains("standby promote db --force", (await a.AskAsync("volume", "explain", "db")).Output);
         (await a.AskAsync("standby", "promote", "db", "--force")).Refused(2, "returns to what it held");
         await a.DoAsync("standby", "promote", "db", "--force", "--yes");

@@ -67,10 +67,10 @@ public sealed class SnapshotCommandTests
         host.Operations.Stored = host.Operations.Stored with { Unanswered = ["c"] };
         CommandResult result = await host.RunAsync("snapshot list");
         Assert.Equal("""
-            SNAPSHOT   TAKEN                NODE SIZE   OWN ROOM CONSISTENCY KIND   STATE
-            web@monday 2031-02-03 04:05:06Z b    10 GiB 3 MiB    crash       manual -
+            SNAPSHOT   TAKEN                NODE SIZE   OWN SPACE CONSISTENCY KIND   STATE
+            web@monday 2031-02-03 04:05:06Z b    10 GiB 3 MiB     crash       manual -
             """, result.Output);
-        Assert.Contains("a snapshot is no backup", result.Error);
+        Assert.Contains("a snapshot is not a backup", result.Error);
         Assert.Contains("node c did not answer", result.Error);
         Assert.Contains(FakeOperations.Mark, (await host.RunAsync("snapshot show web@monday")).Output);
     }

@@ -58,7 +58,7 @@ public sealed class ApplyPlannerTests
     [Theory]
     [InlineData("name: web, size: 9G", "it has 10 GiB and cannot shrink; write 'size: 10G'")]
     [InlineData("name: web, size: 10737418752", "use whole blocks of 4096 bytes")]
-    [InlineData("name: web, size: 111G", "node a has 100 GiB free; make room")]
+    [InlineData("name: web, size: 111G", "node a has 100 GiB free; free some space")]
     [InlineData("name: web, block-size: 512", "block-size is 4096, not 512, and cannot be changed")]
     [InlineData("name: web, checksums: false", "write 'checksums: true'")]
     [InlineData("name: web, replicas: 5", "5 replicas need as many nodes, and the cluster has 4")]

@@ -13,7 +13,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Apply;
 
 /// <summary>
-/// Every command either only reads, or docs/integrate/automation.md says how it is repeated.
+/// Every command either only reads, or docs/reference/repeating-commands.md says how it is repeated.
 /// </summary>
 public sealed class RepeatableCommandTests
 {
@@ -39,7 +39,7 @@ public sealed class RepeatableCommandTests
         string missing = string.Join(", ", s_commands.Keys.Except(known, StringComparer.Ordinal));
         Assert.True(
             missing.Length == 0,
-            $"add to docs/integrate/automation.md, or to {nameof(s_reading)}: {missing}");
+            $"add to docs/reference/repeating-commands.md, or to {nameof(s_reading)}: {missing}");
         Assert.Equal(s_commands.Keys.Order(StringComparer.Ordinal), known.Order(StringComparer.Ordinal));
     }
 

@@ -47,7 +47,7 @@ public sealed class HostReportTests
     [Theory]
     [InlineData("nbd", true, "This host is ready to serve volumes over NBD.")]
     [InlineData("node nbd node", true, "This host is ready to hold replicas and serve volumes over NBD.")]
-    [InlineData("node ublk", true, "This host is not ready to serve volumes as block devices.")]
+    [InlineData("node ublk", true, "This host is not ready to serve ublk devices, but it can use NBD.")]
     [InlineData("resize", true, "This host is not ready to grow a ublk device while it is in use.")]
     [InlineData("node", false, "This host is ready to hold replicas, but its disk has failed a check.")]
     [InlineData("witness", false, "This host is not ready to be a witness.")]

@@ -127,7 +127,7 @@ public sealed class LogFloodTests : IDisposable
         };
         Flood(4);
         Assert.Equal(
-            [Full, "<4>qublk[71] lost 3 records of this log, because its output took none"], _log.Close());
+            [Full, "<4>qublk[71] lost 3 records of this log, because its output was blocked"], _log.Close());
     }
 
     private void Flood(int records)

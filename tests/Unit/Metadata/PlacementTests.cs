@@ -36,8 +36,8 @@ public sealed class PlacementTests
         Assert.Empty(nodes);
         Assert.Equal("2 replicas of 100 B cannot be placed, because only node a can take one: node b has " +
             "99 B free; node c does not answer; node d is cordoned; node e has a replica already. To fix " +
-            "this, make room, add a node, or allow volumes to overcommit disk space: qublk cluster set " +
-            "--overcommit 1.1",
+            "this, free some space, add a node, or allow volumes to overcommit disk space: qublk cluster " +
+            "set --overcommit 1.1",
             problem);
 
         ClusterState together = InDomains("x", "x");
@@ -72,7 +72,7 @@ public sealed class PlacementTests
         world.Done(new ChangeCluster(ClusterRules.MaxOvercommit));
         string? problem = Placement.Choose(
             world.State, [new NodeCapacity(1, 0)], [], 1, Size, DomainSpread.Prefer, out _);
-        Assert.EndsWith("make room, or add a node", problem, StringComparison.Ordinal);
+        Assert.EndsWith("free some space, or add a node", problem, StringComparison.Ordinal);
     }
 
     private static NodeCapacity Room(uint node, long bytes) => new(node, bytes);

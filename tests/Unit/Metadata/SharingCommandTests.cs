@@ -46,7 +46,7 @@ public sealed class SharingCommandTests
         _world.Done(Share(2));
         var pass = new PassTurn("v", Volume.Attachment!.Epoch);
         _world.Not(CommandStatus.Conflict, "has changed", pass);
-        _world.Not(CommandStatus.Conflict, "no standby", new WantTurn("v", 3, 33));
+        _world.Not(CommandStatus.Conflict, "not the destination node", new WantTurn("v", 3, 33));
         _world.Done(new WantTurn("v", 2, 23));
         _world.Done(pass);
         Assert.Equal(

@@ -20,21 +20,21 @@ public sealed class SourceReplicaChoiceTests
     }
 
     [Theory]
-    [InlineData("a release without snapshots")]
+    [InlineData("release 0.1")]
     [InlineData("does not answer")]
     [InlineData("removed")]
     [InlineData("damaged")]
-    [InlineData("no room")]
+    [InlineData("no space")]
     [InlineData("not in sync")]
     public void AnUnfitReplicaIsPassedOverAndNamed(string why)
     {
         Candidate unfit = why switch
         {
-            "a release without snapshots" => s_b with { IsOld = true },
+            "release 0.1" => s_b with { IsOld = true },
             "does not answer" => s_b with { RoomBytes = null },
             "removed" => s_b with { IsLeaving = true },
             "damaged" => s_b with { IsDamaged = true },
-            "no room" => s_b with { RoomBytes = 0 },
+            "no space" => s_b with { RoomBytes = 0 },
             _ => s_b with { IsInSync = false },
         };
         Assert.Equal("c", TakerOf(Kept(s_host, unfit, s_c)));

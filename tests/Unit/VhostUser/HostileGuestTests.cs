@@ -21,7 +21,7 @@ public sealed class HostileGuestTests : VhostUserRig
     [InlineData(TestFrontend.MemoryBytes - 1, 2, Writable, 0, "outside its memory")]
     [InlineData(Data, -1, Writable, 0, "outside its memory")]
     [InlineData(Data, 16, Writable | Next, 1, "follows a writable")]
-    [InlineData(Data, 16, 0, 0, "room for its status")]
+    [InlineData(Data, 16, 0, 0, "space for its status")]
     [InlineData(Data, 16, Writable, 0, "lacks its header")]
     public async Task ABadDescriptorStopsItsQueueUntilAReset(
         long address, int length, int flags, int next, string words)

@@ -90,7 +90,7 @@ says '"verdict": "Damaged"'
 
 say 'what a scrub leaves'
 serve --scrub-every 0.001
-within 60 is_scrubbed ' 64 regions compared, 0 not, 0 blocks repaired, 0 not$'
+within 60 is_scrubbed ' 64 regions compared, 0 skipped, 0 blocks repaired, 0 unrepaired$'
 "$qublk" local show "$dev" | grep '^damage' && fail 'something is still damaged'
 [[ $(field "$dev" errors) == 0 ]] || fail "the device counted errors: $(field "$dev" errors)"
 md5sum <"$dev" | cmp - /tmp/device.sum || fail 'the device shows rotten bytes'

@@ -188,10 +188,10 @@ check_fs ext4 "$dev"
 
 say 'a disk that changes by itself'
 is_scrubbed() { "$qublk" local show "$dev" | grep -q "^scrub .*$1"; }
-within 60 is_scrubbed " $(($(size_of) >> 20)) regions compared, 0 not, 0 blocks repaired, 0 not\$"
+within 60 is_scrubbed " $(($(size_of) >> 20)) regions compared, 0 skipped, 0 blocks repaired, 0 unrepaired\$"
 "$qublk" local show "$dev" | grep '^difference' && fail 'a scrub found what cannot be'
 printf 'rot' | dd of="${images[1]}" bs=1 seek=50000001 conv=notrunc status=none
-within 60 is_scrubbed '1 blocks repaired, 0 not$'
+within 60 is_scrubbed '1 blocks repaired, 0 unrepaired$'
 "$qublk" local show "$dev" | grep -q "^difference *4096 bytes at 49999872 differ in ${images[1]}: repaired" ||
     fail 'the difference is not told'
 md5sum <"$dev" >/tmp/device.sum

@@ -30,7 +30,9 @@ has_point_after() {
 }
 
 # A round that is under way waits or ends, and a new one cannot begin.
-is_stopped() { [[ $(of_standby problem) == *'no room'* ]] || (($(of_standby ageSeconds | cut -d. -f1) > 40)); }
+is_stopped() {
+    [[ $(of_standby problem) == *'has no space'* ]] || (($(of_standby ageSeconds | cut -d. -f1) > 40))
+}
 
 # add_file NAME: writes it in site 1, and notes the sums of all such files.
 add_file() {

@@ -161,6 +161,6 @@ internal sealed class ReportVerifier(IReadOnlyList<string>? trusted)
             "the signer's certificate was not valid when the drill ended");
         return $"signed by {certificate.GetNameInfo(X509NameType.SimpleName, forIssuer: false)} " +
             $"({report.Coordinator})" +
-            (trusted is null ? ", by the report's own word; to check that, give --authority" : "");
+            (trusted is null ? ", according to the report itself; to check that, give --authority" : "");
     }
 }

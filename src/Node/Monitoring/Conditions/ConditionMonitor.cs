@@ -62,7 +62,7 @@ internal sealed class ConditionMonitor(MonitoringContext services)
             catch (Exception failure) when (!ending.IsCancellationRequested)
             {
                 // The next look may succeed.
-                NotifyLog.Failed(_log, $"the look at the {name}", failure);
+                NotifyLog.Failed(_log, $"the check of the {name}", failure);
             }
         }
     }

@@ -31,7 +31,7 @@ internal static class DiskConditions
             new Condition("disk-nearly-full", node),
             isFull ? null : IsPresent(isLow, hasEnded: freeBytes >= totalBytes / 8),
             isLow ? $"{disk.Title()} is nearly full: {left}; free some space"
-                : $"{disk.Title()} has room again: {left}");
+                : $"{disk.Title()} has enough space again: {left}");
     }
 
     public static ConditionObservation OfNewFiles(DiskView disk) => new(

@@ -30,7 +30,7 @@ internal static class MetricCatalog
         "qublk_disk_size_bytes", Gauge, "Size of the filesystems that hold the replicas.", "node");
 
     public static Metric DiskFree { get; } = new(
-        "qublk_disk_free_bytes", Gauge, "Free space of those filesystems.", "node");
+        "qublk_disk_free_bytes", Gauge, "Free space of the filesystems that hold the replicas.", "node");
 
     public static Metric DiskPromised { get; } = new(
         "qublk_disk_promised_bytes", Gauge, "Bytes by which the node's replicas may still grow.", "node");
@@ -39,10 +39,10 @@ internal static class MetricCatalog
         new("qublk_node_disk_size_bytes", Gauge, "Size of one disk of the node.", "node", "disk");
 
     public static Metric NodeDiskFree { get; } =
-        new("qublk_node_disk_free_bytes", Gauge, "Free space of that disk.", "node", "disk");
+        new("qublk_node_disk_free_bytes", Gauge, "Free space of one disk of the node.", "node", "disk");
 
     public static Metric NodeDiskPromised { get; } = new(
-        "qublk_node_disk_promised_bytes", Gauge, "Bytes by which the replicas on that disk may still grow.",
+        "qublk_node_disk_promised_bytes", Gauge, "Bytes by which the replicas on one disk may still grow.",
         "node", "disk");
 
     public static Metric NodeDiskState { get; } =
@@ -100,21 +100,24 @@ internal static class MetricCatalog
 
     public static Metric BackupSuccess { get; } = new(
         "qublk_backup_last_success_timestamp_seconds", Gauge,
-        "The moment that the last good backup holds; 0 if a schedule has made none.", "volume");
+        "The point in time of the last good backup; 0 if a schedule has made none.", "volume");
 
     public static Metric StandbyAge { get; } = new(
         "qublk_standby_age_seconds", Gauge,
-        "How old the newest whole point of a standby is; absent while it has none.", "volume");
+        "The age of a standby's newest recovery point; absent while it has none.", "volume");
 
     public static Metric Snapshots { get; } = new(
-        "qublk_volume_snapshots", Gauge, "The snapshots of a volume that has any.", "volume");
+        "qublk_volume_snapshots", Gauge, "The number of a volume's snapshots; absent if it has none.",
+        "volume");
 
     public static Metric SnapshotBytes { get; } = new(
-        "qublk_volume_snapshot_bytes", Gauge, "The room that their copies take on the nodes that answer.",
+        "qublk_volume_snapshot_bytes", Gauge,
+        "The space that the copies of a volume's snapshots take on the nodes that answer.",
         "volume");
 
     public static Metric SnapshotTime { get; } = new(
-        "qublk_volume_newest_snapshot_timestamp_seconds", Gauge, "When the newest was taken.", "volume");
+        "qublk_volume_newest_snapshot_timestamp_seconds", Gauge, "When a volume's newest snapshot was taken.",
+        "volume");
 
     public static Metric ScheduledSnapshotTime { get; } = new(
         "qublk_scheduled_snapshot_timestamp_seconds", Gauge,

@@ -99,7 +99,7 @@ internal sealed class NotificationSender(
 
         if (_isFailing)
         {
-            Tell("notify-resumed", $"{name} of node {services.Node} takes events again");
+            Tell("notify-resumed", $"{name} of node {services.Node} accepts events again");
         }
 
         (_isFailing, _isSkipping) = (false, _isSkipping && IsAboutDelivery(notice));
@@ -115,8 +115,8 @@ internal sealed class NotificationSender(
         {
             _isFailing = true;
             Tell("notify-failed",
-                $"{name} of node {services.Node} takes no events ({delivery.Text}); they wait in the audit " +
-                "log; to try it: qublk events test");
+                $"{name} of node {services.Node} accepts no events ({delivery.Text}); they wait in the " +
+                "audit log; to try it: qublk events test");
         }
     }
 
@@ -127,8 +127,8 @@ internal sealed class NotificationSender(
         {
             _isSkipping = true;
             Tell("notify-skipped",
-                $"{name} of node {services.Node} does not take event {notice.Seq} ({delivery.Text}); such " +
-                "events are left out; to see them: qublk events --since 1d");
+                $"{name} of node {services.Node} does not accept event {notice.Seq} ({delivery.Text}); " +
+                "such events are left out; to see them: qublk events --since 1d");
         }
     }
 

@@ -202,7 +202,7 @@ internal sealed class CopyReconciler(
     {
         if (!await levels.AllKnowAsync(ClusterRules.SnapshotsLevel, ending))
         {
-            throw new CommandException(ExitCode.Busy, "a node runs an older program");
+            throw new CommandException(ExitCode.Busy, "a node may run release 0.2 or older");
         }
 
         if (copy.Record.Digest is null)

@@ -52,7 +52,7 @@ internal static class CutSaver
         catch (IOException) when (refusing is { } quota)
         {
             throw new CommandException(ExitCode.Failure,
-                $"node {store.NodeName} has no room for snapshot {lease.Volume}@{lease.Name}: its " +
+                $"node {store.NodeName} has no space for snapshot {lease.Volume}@{lease.Name}: its " +
                 $"snapshots may take {Sizes.Format(quota.LimitBytes)} ('serve --snapshot-room'), and must " +
                 $"leave {Sizes.Format(quota.ReserveBytes)} of its disk free",
                 "see 'qublk snapshot list'");

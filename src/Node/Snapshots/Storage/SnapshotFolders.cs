@@ -85,7 +85,7 @@ internal sealed class SnapshotFolders(VolumeServices host)
         {
             if (ProblemOf(() => Load(snapshots, onFound)) is { } problem)
             {
-                _unread[snapshots] = $"{problem}; mend that, and restart the daemon";
+                _unread[snapshots] = $"{problem}; fix that, and restart the daemon";
                 host.Tell(NodeName, "snapshot-unreadable", _unread[snapshots]);
             }
         }

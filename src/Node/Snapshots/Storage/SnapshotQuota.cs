@@ -97,7 +97,7 @@ internal sealed record SnapshotQuota(
             if (FreeBytes <= ReserveBytes)
             {
                 return $"only {Sizes.Format(FreeBytes)} of its disk is free, and the last " +
-                    $"{Sizes.Format(ReserveBytes)} are kept for the volumes' writes; free some room there";
+                    $"{Sizes.Format(ReserveBytes)} are kept for the volumes' writes; free some space there";
             }
 
             return $"its snapshots may take only {Sizes.Format(LimitBytes)}; delete some, or raise " +

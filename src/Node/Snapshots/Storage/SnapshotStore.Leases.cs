@@ -136,7 +136,7 @@ internal sealed partial class SnapshotStore
                 "out, or the daemon has restarted",
                 "begin again");
             string? end = lease is { Shortage: { } shortage, Cut.Problem: { } problem }
-                ? $"{problem}. Node {NodeName} has no room for a cut of a volume that is being written: " +
+                ? $"{problem}. Node {NodeName} has no space to keep the old data of changed blocks: " +
                     shortage
                 : lease.End;
             lease.RenewedAt = end is null ? host.Time.GetTimestamp() : throw new CommandException(

@@ -39,7 +39,8 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
             }
             catch (Exception failure) when (ExitCodes.Of(failure) is not null)
             {
-                VolumeLog.Warned(host.Log, "-", $"the room of snapshots is not kept: {failure.Message}");
+                VolumeLog.Warned(host.Log, "-",
+                    $"the limit on the space for snapshots could not be enforced: {failure.Message}");
             }
 
             await Task.Delay(pause, host.Time, ending);

@@ -157,7 +157,7 @@ public sealed class S3FaultTests : IDisposable
     public async Task AListInDoubtIsRefused(string page)
     {
         Serve(Page(page));
-        await FailsAsync(_store.ListAsync("", default).ToListAsync().AsTask(), "no whole list");
+        await FailsAsync(_store.ListAsync("", default).ToListAsync().AsTask(), "no complete list");
     }
 
     [Fact]

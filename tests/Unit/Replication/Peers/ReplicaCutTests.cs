@@ -79,7 +79,7 @@ public sealed class ReplicaCutTests : IDisposable
         ReplicaCut cut = Cut(roomBytes: 1 << 20);
         Write(500);
         _world.Until(() => cut.Problem is not null);
-        Assert.Contains("room", Assert.Throws<SnapshotException>(() => Get(StampsAsync(cut))).Message,
+        Assert.Contains("space", Assert.Throws<SnapshotException>(() => Get(StampsAsync(cut))).Message,
             StringComparison.Ordinal);
         Assert.InRange(cut.SavedBytes, 1, 1 << 20);
         _world.Stop();

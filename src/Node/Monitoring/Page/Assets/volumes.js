@@ -74,7 +74,7 @@ function row({ volume, findings }, nodes, isOpen) {
 
 function protection({ standby, snapshots, lastBackup }) {
   const parts = [
-    standby && (standby.pointAt ? `standby, data ${age(standby.pointAt)} old` : 'standby, no whole point'),
+    standby && (standby.pointAt ? `standby, data ${age(standby.pointAt)} old` : 'standby, no recovery point'),
     !standby && snapshots && `snapshot ${age(snapshots.newestAt)} ago`,
     lastBackup && `backup ${age(lastBackup.at)} ago`,
   ].filter(Boolean);
