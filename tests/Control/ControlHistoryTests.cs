@@ -15,9 +15,10 @@ public sealed class ControlHistoryTests
     // Seeds that expose mistakes that took many histories to find. The search starts there.
     private static readonly Dictionary<ControlMistake, int> s_met = new()
     {
-        [ControlMistake.MinorityDecides] = 498038, [ControlMistake.UnfinishedLeft] = 647,
-        [ControlMistake.EpochNotCompared] = 435,
-        [ControlMistake.WitnessChosen] = ControlHistory.FirstWithWitness,
+        [ControlMistake.MinorityDecides] = 498349, [ControlMistake.UnfinishedLeft] = 647,
+        [ControlMistake.EpochNotCompared] = 570, [ControlMistake.RestartIsDeath] = 105,
+        [ControlMistake.SuccessorReleased] = 61,
+        [ControlMistake.WitnessChosen] = ControlHistory.FirstWithWitness + 173,
         [ControlMistake.ExcludedIsForgotten] = ControlHistory.FirstWithWitness,
     };
 
