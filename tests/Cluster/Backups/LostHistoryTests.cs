@@ -41,7 +41,7 @@ public sealed class LostHistoryTests
             await repository.HoldsAsync(next.GetProperty("backup").GetString()!, expected);
             Assert.Equal(common, next.GetProperty("parent").GetString());
             await node.TakeAsync(Of("db", "now"));
-            (await node.AskAsync("backup", "diff", "db@now", "--since", mark)).Refused(5, "history");
+            (await node.AskAsync("backup", "diff", "db@now", "--since", mark)).Refused(5, "discarded");
         });
     }
 
