@@ -191,11 +191,11 @@ internal sealed class TestNode(string name, string address, string directory, st
 
     /// <summary>Sends a request that the admin API must refuse, and returns its status and reason.</summary>
     public async Task<(int Status, string? Reason)> RefusalOfAsync(
-        string method, string path, string? body = null, string type = "application/json")
+        string method, string path, string? json = null)
     {
         using var request = new HttpRequestMessage(HttpMethod.Parse(method), path)
         {
-            Content = body is null ? null : new StringContent(body, null, type),
+            Content = json is null ? null : new StringContent(json, null, "application/json"),
         };
         using HttpResponseMessage response = await _admin.SendAsync(request);
         using var problem = JsonDocument.Parse(await response.Content.ReadAsStringAsync());

@@ -33,7 +33,7 @@ internal sealed record ReplicaSpace(string Disk, long FreeBytes, long ReserveByt
 /// </summary>
 internal static class SpaceAdmission
 {
-    // For the writes in flight, and the filesystem's own records.
+    // For the writes of others, and the filesystem's own records.
     private const long MarginBytes = 4 << 20;
     private const long LeastGrantBytes = 1 << 20, BlindGrantBytes = 16 << 20, MostGrantBytes = 1 << 30;
 

@@ -63,9 +63,8 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
 
             var view = new FillView(
                 record.Id, _cluster.Node.Identity.Name, record.Configuration.SizeBytes, record.BlockBytes);
-            _fillings[record.Id] = new Filling(
-                Array.Find(attached, one => one.Id == record.Id) ?? throw NotHere(volume), view,
-                new SpaceGrants(_cluster, record));
+            ServedVolume served = Array.Find(attached, one => one.Id == record.Id) ?? throw NotHere(volume);
+            _fillings[record.Id] = new Filling(served, view, new SpaceGrants(_cluster, served, record));
             return view;
         });
 
@@ -85,8 +84,9 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         filling.BeginWrite();
         try
         {
-            await filling.Space.TakeAsync(bytes.Length);
-            await SubmitAsync(filling.Volume, offsetBytes, bytes, s_writeLimit, cancellationToken);
+            await filling.Space.WriteAsync(
+                bytes.Length,
+                () => SubmitAsync(filling.Volume, offsetBytes, bytes, s_writeLimit, cancellationToken));
         }
         catch (Exception failure)
         {

@@ -24,18 +24,15 @@ internal sealed class RestoredVolume(
     // Far below what a volume takes at once.
     private readonly SemaphoreSlim _slots = new(64);
 
-    public SpaceGrants Space { get; } = new(cluster, volume);
+    public SpaceGrants Space { get; } = new(cluster, served, volume);
 
     public int BlockBytes => volume.BlockBytes;
 
     public async Task<bool> TryReadAsync(long offsetBytes, Memory<byte> buffer) =>
         await SubmitAsync(BlockOperation.Read, new(offsetBytes, buffer.Length), buffer) == BlockStatus.Ok;
 
-    public async Task WriteAsync(long offsetBytes, Memory<byte> bytes)
-    {
-        await Space.TakeAsync(bytes.Length);
-        await RequireAsync(BlockOperation.Write, new(offsetBytes, bytes.Length), bytes);
-    }
+    public Task WriteAsync(long offsetBytes, Memory<byte> bytes) => Space.WriteAsync(
+        bytes.Length, () => RequireAsync(BlockOperation.Write, new(offsetBytes, bytes.Length), bytes));
 
     public Task ZeroAsync(long offsetBytes, int lengthBytes) =>
         RequireAsync(BlockOperation.WriteZeroes, new(offsetBytes, lengthBytes), default);

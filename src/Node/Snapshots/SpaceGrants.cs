@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
+using Ublk.Node.Volumes;
 
 namespace Ublk.Node.Snapshots;
 
@@ -9,22 +10,40 @@ namespace Ublk.Node.Snapshots;
 /// Admits the daemon's own writes to a volume while they go on, because others may take the space that was
 /// free at their beginning.
 /// </summary>
-internal sealed class SpaceGrants(ClusterAccess cluster, VolumeRecord volume)
+internal sealed class SpaceGrants(ClusterAccess cluster, ServedVolume served, VolumeRecord volume)
 {
     private readonly SerialQueue _turns = new();
+    private readonly List<Task> _writes = [];
     private long _grantedBytes;
     private string? _shortage;
 
+    /// <summary>Runs a write once it is admitted.</summary>
     /// <exception cref="CommandException">The write does not fit.</exception>
-    public Task TakeAsync(int bytes) => _turns.RunAsync(async () =>
+    public async Task WriteAsync(int bytes, Func<Task> write)
     {
-        if (_grantedBytes < bytes && (_shortage ??= await ShortageAsync(bytes, bytes)) is { } problem)
+        Task written = Task.CompletedTask;
+        await _turns.RunAsync(async () =>
         {
-            throw RestoreRequests.NoSpace(problem);
-        }
+            if (_grantedBytes < bytes && _shortage is null)
+            {
+                // A disk's free space does not show the writes that are still on their way to it.
+                await Task.WhenAll(_writes).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await served.AwaitReplicasAsync();
+                _shortage = await ShortageAsync(bytes, bytes);
+            }
 
-        _grantedBytes -= bytes;
-    });
+            if (_shortage is not null)
+            {
+                throw RestoreRequests.NoSpace(_shortage);
+            }
+
+            _grantedBytes -= bytes;
+            _ = _writes.RemoveAll(one => one.IsCompleted);
+            written = write();
+            _writes.Add(written);
+        });
+        await written;
+    }
 
     /// <summary>Why some writes do not fit; null if they do.</summary>
     /// <param name="writtenBytes">All that they write.</param>

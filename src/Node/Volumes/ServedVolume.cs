@@ -66,6 +66,9 @@ internal sealed partial class ServedVolume : IDisposable
     public ClusterVolumeTarget Writer => _local.Target ?? throw new CommandException(
         ExitCode.Busy, $"volume {Name} is not served now", $"see 'qublk volume explain {Name}'");
 
+    /// <inheritdoc cref="VolumeTarget.AwaitReplicasAsync"/>
+    public Task AwaitReplicasAsync() => _local.Target?.AwaitReplicasAsync() ?? Task.CompletedTask;
+
     /// <summary>What the daemon itself has written, or begun to.</summary>
     public long FilledBytes => Volatile.Read(ref _filledBytes);
 

@@ -65,6 +65,9 @@ public abstract partial class VolumeTarget
         }
     }
 
+    /// <summary>Waits until every replica in the stream has applied all writes, for 10 s at most.</summary>
+    public Task AwaitReplicasAsync() => PollAsync(ConfirmLimitNs, () => Volume is not { Window.Count: > 0 });
+
     private StreamPoint? Position() =>
         Volume?.PositionAt(Now) is { } sequence ? new StreamPoint(Epoch.Value, sequence) : null;
 

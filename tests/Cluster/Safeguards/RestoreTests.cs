@@ -1,3 +1,6 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Client;
+using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
@@ -90,23 +93,44 @@ public sealed class RestoreTests
     });
 
     [Fact]
-    public Task EveryRequestAfterAFailedWriteOfAnImportNamesItsCause() =>
-        OnDisksAsync(1, "ext4", async cluster =>
-        {
-            TestNode alpha = cluster.Alpha;
-            _ = await alpha.RefusalOfAsync(
-                "POST", "volumes", """{"name":"copy","sizeBytes":4194304,"replicas":1,"filling":"image"}""");
-            string? id = (await alpha.VolumeAsync("copy"))!.Value.GetProperty("id").GetString();
-            _ = await alpha.RefusalOfAsync("POST", "volumes/copy/fills", $$"""{"id":"{{id}}"}""");
-            await cluster.Disks[0].LeaveAsync(Mebibyte / 2);
+    public Task AnImportCostsNoSnapshotOnADiskThatLags() => OnDisksAsync(3, "xfs", async cluster =>
+    {
+        TestNode alpha = cluster.Alpha;
+        byte[] golden = await alpha.ServeFullAsync("small", 1, "gamma");
+        _ = await alpha.TakeAsync(Of("small", "monday"));
+        using AdminClient client = alpha.Client();
+        CancellationToken ended = TestContext.Current.CancellationToken;
+        var request = new VolumeRequest { Name = "copy", SizeBytes = 24 * Mebibyte, Filling = "image" };
+        string id = (await client.CallAsync(VolumeApi.CreateVolume, request, ended)).Id;
+        _ = await client.CallAsync(DataApi.BeginFill.For("copy"), new FillRequest(id), ended);
+        await TestCluster.UntilVolumeAsync(
+            alpha, "copy",
+            copy => copy.GetProperty("replicas").EnumerateArray()
+                .All(one => one.Member("stage")?.GetString() == "in-sync"),
+            "is in sync");
+        await LeaveAsync(cluster.Disks[2], 12);
 
-            const string Raw = "application/octet-stream";
-            string write = $"volumes/copy/fills/{id}/bytes/0", bytes = new('x', 1 << 20);
-            Assert.Equal("no-space", (await alpha.RefusalOfAsync("PUT", write, bytes, Raw)).Reason);
-            Assert.Equal("no-space", (await alpha.RefusalOfAsync("PUT", write, bytes, Raw)).Reason);
-            Assert.Equal(
-                "no-space", (await alpha.RefusalOfAsync("POST", $"volumes/copy/fills/{id}/end")).Reason);
-        });
+        await cluster.Disks[2].FreezeAsync();
+        Task import = ImportAsync();
+
+        // The import must wait for the disk, and no event shows that it does.
+        _ = await Task.WhenAny(import, Task.Delay(TimeSpan.FromSeconds(1)));
+        await cluster.Disks[2].ThawAsync();
+
+        Assert.Equal(Reasons.NoSpace, (await Assert.ThrowsAsync<CommandException>(() => import)).Reason);
+        AreSame(golden, await alpha.BytesAsync("small@monday"));
+
+        // Later requests name the cause too.
+        Assert.Equal(Reasons.NoSpace, (await Assert.ThrowsAsync<CommandException>(ImportAsync)).Reason);
+
+        async Task ImportAsync()
+        {
+            for (long offset = 0; offset < request.SizeBytes; offset += Mebibyte)
+            {
+                await client.FillAsync("copy", id, offset, golden, ended);
+            }
+        }
+    });
 
     [Fact]
     public Task AReplicaWithHalfARollbackGetsTheRestAfterALoss() => ApartAsync(async cluster =>
