@@ -5,22 +5,19 @@ using Ublk.ControlPlane.Identity;
 using Ublk.Node.Access;
 using Ublk.Node.Admin;
 using Ublk.Node.Audit;
-using Ublk.Node.Damage;
 using Ublk.Node.Drills;
 using Ublk.Node.Hosting;
 using Ublk.Node.Logging;
 using Ublk.Node.Monitoring;
 using Ublk.Node.Operations;
-using Ublk.Node.Snapshots;
 using Ublk.Node.Snapshots.Scheduling;
-using Ublk.Node.Standbys;
 
 namespace Ublk.Node;
 
 /// <summary>The parts of a running daemon, with the order in which they start and stop.</summary>
 internal sealed class DaemonParts(
     NodeLifecycle host, AuditLog audit, AdminServer admin, RemoteServer? remote, NodeMonitoring monitoring,
-    ControlLoop control, Task upkeep, CancellationTokenSource ending) : IDisposable
+    Task upkeep, CancellationTokenSource ending) : IDisposable
 {
     public NodeLifecycle Host => host;
 
@@ -38,29 +35,19 @@ internal sealed class DaemonParts(
         var events = new RecentEvents(time, audit.Add);
         var context = new NodeContext(logs, events, audit, time, onFault) { Levels = levels };
         var host = new NodeLifecycle(directory, settings, context);
-        var operations = new ClusterOperations(host, events, time);
-        context.Rpcs.Map(PeerRemovalRequest.Rpc, new ReplicaRemover(operations.Cluster).RemoveAsync);
         var ending = new CancellationTokenSource();
+        var services = new AdminServices(new AdminRoutes(), audit);
+        var cluster = new ClusterServices(host, services.Routes, ending.Token);
+        ClusterOperations operations = cluster.Operations;
         var drills = new DrillService(new DrillContext(operations, settings, context), ending.Token);
-        var snapshots = new SnapshotService(operations.Cluster, time);
         var load = new LoadService(host, operations.Cluster, context);
 
         // Before the node, so that a port in use stops the daemon before it has taken any volume.
         NodeMonitoring monitoring = await NodeMonitoring.StartAsync(
             new MonitoringContext(host, operations, drills, load, settings, context));
-        var services = new AdminServices(new AdminRoutes(), audit);
-        operations.Map(services.Routes);
         drills.Map(services.Routes);
-        snapshots.Map(services.Routes);
-        new RollbackService(operations, snapshots, time).Map(services.Routes);
-        new RestoreWriter(operations.Cluster, time, ending.Token).Map(context.Rpcs);
         context.Rpcs.Map(
             BackupMover.Probe, (probe, ended) => BackupMover.CanRunAsync(probe, time, ended));
-        new ScheduleService(operations.Cluster, time).Map(services.Routes);
-        new FillService(operations, time).Map(services.Routes);
-        new StandbyService(operations, snapshots, time).Map(services.Routes);
-        new SourceService(operations.Cluster, snapshots).Map(services.Routes);
-        new PullWriter(operations.Cluster, time, ending.Token).Map(context.Rpcs);
         new MonitorService(operations.Cluster, load, context).Map(services.Routes);
         new AccessService(operations.Cluster, settings.Remote, context).Map(services.Routes);
         new TokenService(operations.Cluster, time).Map(services.Routes);
@@ -72,15 +59,11 @@ internal sealed class DaemonParts(
             settings.AdminSocket, services, logs, time, CancellationToken.None);
         ShownSettings.Keep(settings);
         await host.StartAsync();
-        var control = new ControlLoop(host, operations, context, log);
-        var damage = new DamageWatch(operations.Cluster, time);
         Task upkeep = Task.WhenAll(
-            operations.RunAsync(settings.OrphanLife, context, ending.Token), load.RunAsync(ending.Token),
-            context.WatchAsync("damage watch", damage.RunAsync(host.Started, ending.Token), ending.Token),
-            ScheduleLoop.RunAsync(host, snapshots, settings.AdminSocket, time, ending.Token),
-            new StandbyLoop(operations, snapshots, time).RunAsync(host.Started, ending.Token));
+            cluster.RunAsync(),
+            context.WatchAsync("load history", load.RunAsync(ending.Token), ending.Token));
         _ = drills.ResumeAsync(host.Started);
-        return new DaemonParts(host, audit, admin, remote, monitoring, control, upkeep, ending);
+        return new DaemonParts(host, audit, admin, remote, monitoring, upkeep, ending);
     }
 
     /// <summary>Finishes the requests in flight, and stops all parts.</summary>
@@ -88,7 +71,6 @@ internal sealed class DaemonParts(
     {
         await ending.CancelAsync();
         await upkeep.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await control.DisposeAsync();
         await host.StopAsync();
         await admin.StopAsync(CancellationToken.None);
         if (remote is not null)

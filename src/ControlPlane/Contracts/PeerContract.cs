@@ -381,6 +381,7 @@ internal sealed record LeaderHint(string? Leader);
 [JsonSerializable(typeof(Revision))]
 [JsonSerializable(typeof(LeaderHint))]
 [JsonSerializable(typeof(Heartbeat))]
+[JsonSerializable(typeof(Nothing))]
 [JsonSerializable(typeof(Problem))]
 [JsonSerializable(typeof(CommandAnswer))]
 internal sealed partial class PeerJson : JsonSerializerContext;

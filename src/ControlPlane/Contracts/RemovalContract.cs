@@ -34,3 +34,11 @@ internal sealed record PeerRemovalRequest(string Volume, uint Replica, RemovalCa
 /// <summary>The outcome of a <see cref="PeerRemovalRequest"/>.</summary>
 /// <param name="ReasonToKeep">Why the files stay as an orphan; null if they are gone.</param>
 internal sealed record PeerRemovalResponse(string? ReasonToKeep);
+
+/// <summary>What the files of a replica say of themselves.</summary>
+/// <param name="Incarnation">Their incarnation; null if it cannot be read.</param>
+internal readonly record struct ReplicaFilesFound(string? Incarnation)
+{
+    /// <summary>Whether the metadata had forgotten them, and has given their number out again.</summary>
+    public bool WereForgotten { get; init; }
+}

@@ -15,6 +15,9 @@ internal sealed record Rpc<TRequest, TResponse>(
 {
     /// <summary>How long the asker waits.</summary>
     public TimeSpan Limit { get; init; } = TimeSpan.FromSeconds(5);
+
+    /// <summary>Whether the request may be null, which is sent as no body.</summary>
+    public bool IsRequestOptional { get; init; }
 }
 
 /// <summary>A request or a response without content.</summary>
@@ -45,14 +48,17 @@ internal interface IRpcClient
     Task<TResponse> AskAsync<TRequest, TResponse>(
         NodeRecord node, Rpc<TRequest, TResponse> rpc, TRequest request,
         CancellationToken cancellationToken);
+
+    /// <summary>Fills a buffer from the <see cref="BytesReader"/> that a node has for a path.</summary>
+    Task ReadAsync(
+        NodeRecord node, string path, string source, long offsetBytes, Memory<byte> buffer,
+        CancellationToken cancellationToken);
 }
 
 /// <summary>The handlers of questions, by path. Thread-safe.</summary>
 internal sealed class RpcRoutes
 {
-    private readonly ConcurrentDictionary<string, Func<byte[], CancellationToken, Task<byte[]>>> _routes =
-        new(StringComparer.Ordinal);
-
+    private readonly ConcurrentDictionary<string, Route> _routes = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, BytesReader> _readers = new(StringComparer.Ordinal);
 
     /// <summary>Sets the handler of a <see cref="PeerBytesRequest"/>.</summary>
@@ -64,9 +70,12 @@ internal sealed class RpcRoutes
     /// <summary>Sets the handler of a question.</summary>
     public void Map<TRequest, TResponse>(
         Rpc<TRequest, TResponse> rpc, Func<TRequest, CancellationToken, Task<TResponse>> handle) =>
-        _routes[rpc.Path] = async (body, cancellationToken) => JsonSerializer.SerializeToUtf8Bytes(
-            await handle(Read(body, rpc.Request), cancellationToken),
-            rpc.Response);
+        _routes[rpc.Path] = new Route(handle, async (body, cancellationToken) =>
+        {
+            TRequest request = rpc.IsRequestOptional && body.Length == 0 ? default! : Read(body, rpc.Request);
+            TResponse response = await handle(request, cancellationToken);
+            return JsonSerializer.SerializeToUtf8Bytes(response, rpc.Response);
+        });
 
     /// <summary>Sets the handler of a call without a response, which runs to its end once begun.</summary>
     public void MapOrder<TRequest>(Rpc<TRequest, Nothing> rpc, Func<TRequest, Task> handle) =>
@@ -79,9 +88,12 @@ internal sealed class RpcRoutes
     /// <summary>Answers a request in JSON.</summary>
     /// <exception cref="CommandException">The path is unknown, or the request is refused.</exception>
     public Task<byte[]> AnswerAsync(string path, byte[] request, CancellationToken cancellationToken) =>
-        _routes.TryGetValue(path, out var handle) ? handle(request, cancellationToken)
-            : throw new CommandException(ExitCode.NotFound,
-                $"this node does not know {path}; it runs version {ProgramVersion.Text}");
+        RouteOf(path).HandleJson(request, cancellationToken);
+
+    /// <summary>Answers a request from this process.</summary>
+    public Task<TResponse> AnswerAsync<TRequest, TResponse>(
+        Rpc<TRequest, TResponse> rpc, TRequest request, CancellationToken ended) =>
+        ((Func<TRequest, CancellationToken, Task<TResponse>>)RouteOf(rpc.Path).Handle)(request, ended);
 
     /// <summary>Reads a request or a response.</summary>
     /// <exception cref="CommandException">It is not valid.</exception>
@@ -97,4 +109,9 @@ internal sealed class RpcRoutes
             throw new CommandException(ExitCode.Usage, $"the request cannot be read: {damaged.Message}");
         }
     }
+
+    private Route RouteOf(string path) => _routes.GetValueOrDefault(path) ?? throw new CommandException(
+        ExitCode.NotFound, $"this node does not know {path}; it runs version {ProgramVersion.Text}");
+
+    private sealed record Route(Delegate Handle, Func<byte[], CancellationToken, Task<byte[]>> HandleJson);
 }

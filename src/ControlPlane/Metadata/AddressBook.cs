@@ -11,15 +11,16 @@ namespace Ublk.ControlPlane.Metadata;
 /// changes. Current addresses are kept outside the log, because the voters need them to elect a leader.
 /// Any thread.
 /// </summary>
+/// <param name="directory">Where it is kept; null for nowhere, in the simulator.</param>
 /// <param name="state">What the node knows of the cluster.</param>
-internal sealed class AddressBook(string directory, Func<ClusterState> state)
+internal sealed class AddressBook(string? directory, Func<ClusterState> state)
 {
     /// <summary>The name of the file.</summary>
     public const string FileName = "addresses.json";
 
     private readonly Lock _lock = new();
-    private readonly string _path = Path.Combine(directory, FileName);
-    private volatile NodeContact[] _contacts = Read(Path.Combine(directory, FileName));
+    private volatile NodeContact[] _contacts =
+        directory is null ? [] : Read(Path.Combine(directory, FileName));
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private bool _isSaved = true;
 
@@ -93,7 +94,7 @@ internal sealed class AddressBook(string directory, Func<ClusterState> state)
                     .SetResult();
             }
 
-            _isSaved = _isSaved || TrySave();
+            _isSaved = _isSaved || directory is null || TrySave(Path.Combine(directory, FileName));
         }
     }
 
@@ -122,12 +123,12 @@ internal sealed class AddressBook(string directory, Func<ClusterState> state)
     }
 
     // A full disk must not stop the daemon. The next exchange with another node tries again.
-    private bool TrySave()
+    private bool TrySave(string path)
     {
         try
         {
             DurableFile.Replace(
-                _path, JsonSerializer.SerializeToUtf8Bytes(_contacts, MetadataJson.Default.NodeContactArray),
+                path, JsonSerializer.SerializeToUtf8Bytes(_contacts, MetadataJson.Default.NodeContactArray),
                 UnixFileMode.UserRead | UnixFileMode.UserWrite);
             return true;
         }

@@ -11,7 +11,7 @@ namespace Ublk.ControlPlane.Metadata;
 /// One node's copy of the cluster metadata. A voter stores the log; every other node follows a voter. Both
 /// save the last state they saw, so it is available after a restart even if no other node answers.
 /// </summary>
-internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposable
+internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
 {
     private static readonly TimeSpan s_keepPeriod = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_shortestPause = TimeSpan.FromMilliseconds(50);
@@ -44,7 +44,11 @@ internal sealed partial class ClusterMetadata : IClusterMetadata, IAsyncDisposab
         _kept = files.ReadView();
         _newest = new NewestState(_kept?.State ?? ClusterState.Empty, Reach);
         _heard = new Heard(_kept?.Voters ?? [], null);
-        Levels = new LevelQuery(this, peers, options.Addresses, _time);
+        Levels = new LevelQuery(
+            this,
+            async (node, ended) =>
+                node == Address ? ClusterRules.Level : (await peers.WatchAsync(node, 0, ended)).Level,
+            options.Addresses, _time);
         Reach(State.Level);
     }
 

@@ -34,6 +34,25 @@ internal interface IClusterMetadata
     Task<ClusterState> ReadAsync(CancellationToken cancellationToken = default);
 }
 
+/// <summary>The metadata with this node's part in it, as <see cref="ClusterMetadata"/> has it.</summary>
+internal interface INodeMetadata : IClusterMetadata
+{
+    string Address { get; }
+
+    bool IsLeader { get; }
+
+    string? Leader { get; }
+
+    IReadOnlyList<string> Voters { get; }
+
+    LevelQuery Levels { get; }
+
+    Task<CommandAnswer> ExecuteHereAsync(
+        ClusterCommand command, CancellationToken cancellationToken = default);
+
+    Task<ulong> BarrierHereAsync(CancellationToken cancellationToken = default);
+}
+
 /// <summary>Why the cluster's metadata did not answer.</summary>
 internal enum MetadataError : byte
 {

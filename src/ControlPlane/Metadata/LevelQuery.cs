@@ -5,7 +5,8 @@ namespace Ublk.ControlPlane.Metadata;
 /// <summary>Asks nodes which command level they support. Any thread.</summary>
 /// <param name="book">Remembers the levels of nodes that are down; null for none, in tests.</param>
 internal sealed class LevelQuery(
-    ClusterMetadata metadata, IMetadataPeers peers, AddressBook? book, TimeProvider time)
+    INodeMetadata metadata, Func<string, CancellationToken, Task<int>> ask, AddressBook? book,
+    TimeProvider time)
 {
     private static readonly TimeSpan s_askLimit = TimeSpan.FromSeconds(2);
 
@@ -34,8 +35,7 @@ internal sealed class LevelQuery(
         using var both = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
         try
         {
-            return address == metadata.Address ? ClusterRules.Level
-                : (await peers.WatchAsync(address, 0, both.Token)).Level;
+            return await ask(address, both.Token);
         }
         catch (Exception failure) when (!cancellationToken.IsCancellationRequested &&
             failure is MetadataException or OperationCanceledException)

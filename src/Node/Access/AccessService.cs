@@ -25,7 +25,7 @@ internal sealed class AccessService
     {
         (_cluster, _time) = (cluster, context.Time);
         context.Rpcs.Map(s_address, (_, _) => Task.FromResult(
-            new RemoteAddress(listen is null ? null : AddressOf(listen, cluster.Node.Contact.Address))));
+            new RemoteAddress(listen is null ? null : AddressOf(listen, cluster.Running.Contact.Address))));
     }
 
     /// <summary>Where clients find a listener.</summary>
@@ -54,7 +54,7 @@ internal sealed class AccessService
         ClusterState state = _cluster.Metadata.State;
         return new RemoteView(
             state.Cluster,
-            AuthorityLine.CertificatesIn(_cluster.Node.Credentials.Line).ExportCertificatePems(),
+            AuthorityLine.CertificatesIn(_cluster.Running.Credentials.Line).ExportCertificatePems(),
             [.. addresses], [.. listening.Select(one => one.Node.Name)],
             [.. all.Where(one => one.Answer is null).Select(one => one.Node.Name)]);
     }

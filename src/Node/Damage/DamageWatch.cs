@@ -1,7 +1,7 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Hosting;
 using Ublk.Node.Operations;
-using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
 
 namespace Ublk.Node.Damage;
@@ -11,26 +11,20 @@ internal sealed class DamageWatch(ClusterAccess cluster, TimeProvider time)
 {
     private static readonly TimeSpan s_round = TimeSpan.FromSeconds(2);
 
-    private VolumeServices Host => cluster.Node.Services;
+    private INodeStorage Own => cluster.Node.Storage;
 
-    /// <summary>Runs from the node's start until it is cancelled.</summary>
-    public async Task RunAsync(Task started, CancellationToken ending)
-    {
-        await started.WaitAsync(ending);
-        await Rounds.RepeatAsync(
-            ended => Task.WhenAll(ReportScrubsAsync(), ReportReadsAsync(), ReportCopiesAsync())
-                .WaitAsync(ended),
-            s_round, time, ending);
-    }
+    public Task RunAsync(CancellationToken ending) => Rounds.RepeatAsync(
+        ended => Task.WhenAll(ReportScrubsAsync(), ReportReadsAsync(), ReportCopiesAsync()).WaitAsync(ended),
+        s_round, time, ending);
 
     private async Task ReportScrubsAsync()
     {
-        foreach (ServedVolume served in cluster.Node.Volumes.All)
+        foreach ((string id, ScrubState? scrub) in Own.Scrubs)
         {
-            if (served.Scrubber.State.Finding() is { } found &&
-                cluster.Metadata.State.VolumeWithId(served.Id) is { WholeGroup.Replicas.Count: > 1 } volume)
+            if (scrub.Finding() is { } found &&
+                cluster.Metadata.State.VolumeWithId(id) is { WholeGroup.Replicas.Count: > 1 } volume)
             {
-                await Host.ReportDamageAsync(volume, [found], []);
+                await cluster.ReportDamageAsync(volume, [found], []);
             }
         }
     }
@@ -42,18 +36,18 @@ internal sealed class DamageWatch(ClusterAccess cluster, TimeProvider time)
             return;
         }
 
-        foreach ((ReplicaName name, string text) in await Host.Replicas.DamageAsync())
+        foreach ((ReplicaName name, string text) in await Own.DamageAsync())
         {
             if (cluster.Metadata.State.VolumeWithId(name.Volume) is { } volume &&
                 volume.IsWanted(name.Replica) && volume.DamageOf(name.Replica) is null)
             {
                 DamageRecord[] found = [new(name.Replica, text)];
-                await Host.ReportDamageAsync(volume, found, []);
+                await cluster.ReportDamageAsync(volume, found, []);
 
                 // A scrub may have repaired it, and ended, while the report was on its way.
-                if (!(await Host.Replicas.DamageAsync()).ContainsKey(name))
+                if (!(await Own.DamageAsync()).ContainsKey(name))
                 {
-                    await Host.ReportDamageAsync(volume, [], found);
+                    await cluster.ReportDamageAsync(volume, [], found);
                 }
             }
         }
@@ -62,15 +56,15 @@ internal sealed class DamageWatch(ClusterAccess cluster, TimeProvider time)
     // A copy's own record is the truth, and the metadata follows it.
     private async Task ReportCopiesAsync()
     {
-        KeptCopy[] copies = cluster.Node.Snapshots.Copies;
+        var copies = Own.Copies.ToList();
         HashSet<string> suspects = [.. copies.Where(copy => copy.IsDamaged).Select(copy => copy.Key.Volume)];
         foreach (VolumeRecord volume in
             cluster.Metadata.State.Volumes.Where(one => one.Damage is not null || suspects.Contains(one.Id)))
         {
             ILookup<bool, DamageRecord> own = copies.Where(copy => copy.Key.Volume == volume.Id).ToLookup(
                 copy => copy.IsDamaged,
-                copy => new DamageRecord(copy.Record.Replica.Replica, "a read failed", copy.Key.Snapshot));
-            await Host.ReportDamageAsync(
+                copy => new DamageRecord(copy.Replica, "a read failed", copy.Key.Snapshot));
+            await cluster.ReportDamageAsync(
                 volume, own[true].Where(found => volume.Snapshots.Any(found.IsAbout)),
                 own[false].Intersect(volume.Damage ?? []));
         }

@@ -118,7 +118,7 @@ internal sealed class DrillClosing(DrillContext services, OpenDrill drill)
         string stored = "could not be stored";
         try
         {
-            NodeDirectory own = services.Cluster.Node.Directory;
+            NodeDirectory own = services.Cluster.Running.Directory;
             using X509Certificate2 signer = own.LoadCertificate();
             stored = "has SHA-256 " +
                 services.Files.Reports.Save(report, history, events, signer, own.LoadAuthority());

@@ -25,7 +25,7 @@ internal sealed class DrillParticipant(DrillContext services)
     private readonly AgentSocket _agent = new(services.Settings.Run, services.Time);
     private readonly FaultSlot _slot = new(services.Time);
 
-    private RunningNode Node => services.Cluster.Node;
+    private RunningNode Node => services.Cluster.Running;
 
     public void Map(RpcRoutes routes)
     {
@@ -173,8 +173,8 @@ internal sealed class DrillParticipant(DrillContext services)
             if ((await services.Cluster.ReadVolumeAsync(former.Volume))
                 .Attachment is null)
             {
-                _ = await services.Cluster.AgentOf(request.Roles.Host)
-                    .AttachAsync(former, CancellationToken.None);
+                _ = await services.Cluster.AskAsync(
+                    request.Roles.Host, NodeRpcs.Attach, former, CancellationToken.None);
             }
         }
 

@@ -88,7 +88,7 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
         if (_request.Scenario.Harm == Harm.MetadataRestore)
         {
             return MetadataRehearsal.RunAsync(
-                services.Cluster.Metadata, services.Cluster.Node.Directory.MetadataPath,
+                services.Cluster.Running.Metadata, services.Cluster.Running.Directory.MetadataPath,
                 Path.Combine(services.Files.Root, "rehearsal"), services.Time);
         }
 
@@ -140,9 +140,9 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
     private async Task PrepareAsync()
     {
         bool isMounted = _request.Roles.IsMounted;
-        _ = await services.Cluster.AgentOf(_request.Roles.Host).AttachAsync(
-            new PeerAttachRequest { Volume = DrillVolume.Name, IsDevice = isMounted,
-                Nbd = isMounted ? null : "" },
+        _ = await services.Cluster.AskAsync(
+            _request.Roles.Host, NodeRpcs.Attach,
+            new() { Volume = DrillVolume.Name, IsDevice = isMounted, Nbd = isMounted ? null : "" },
             CancellationToken.None);
         _ = await Task.WhenAll(
             drill.Nodes.Select(node => services.AskAsync(node.Id, DrillRpcs.StartLoad, _request)));
@@ -193,8 +193,9 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
     {
         if (_request.Scenario.Harm == Harm.Rot)
         {
-            await services.Cluster.AgentOf(_request.Roles.Host)
-                .ScrubAsync(new PeerScrubRequest(DrillVolume.Name), CancellationToken.None);
+            await services.Cluster.AskAsync(
+                _request.Roles.Host, NodeRpcs.Scrub, new PeerScrubRequest(DrillVolume.Name),
+                CancellationToken.None);
         }
     }
 

@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Drills.Faults;
 using Ublk.Node.Operations;
@@ -34,7 +35,8 @@ internal sealed class MoveFault(ClusterAccess cluster, PeerDrillRequest request,
             }
             else
             {
-                _ = await cluster.AgentOf(to.Id).AttachAsync(
+                _ = await cluster.AskAsync(
+                    to.Id, NodeRpcs.Attach,
                     cluster.PeerRequestFor(volume, from, to) with { TakesOver = true },
                     CancellationToken.None);
             }

@@ -99,7 +99,7 @@ internal sealed class SiteRehearsal(
             },
             ending);
         await UntilAsync(() => State.Volume(clone)?.Restore is not { Problem: null }, TimeSpan.MaxValue, "");
-        bool isDevice = _cluster.Node.Volumes.HasDevices;
+        bool isDevice = _cluster.Running.Volumes.HasDevices;
         await _cluster.AttachAsync(
             State.Node(services.Self)!,
             new PeerAttachRequest { Volume = clone, IsDevice = isDevice, Nbd = isDevice ? null : "" },

@@ -12,7 +12,7 @@ namespace Ublk.Node.Hosting;
 /// </summary>
 /// <param name="context">What the node shares with the rest of the daemon.</param>
 internal sealed class NodeLifecycle(
-    NodeDirectory directory, NodeSettings settings, NodeContext context)
+    NodeDirectory directory, NodeSettings settings, NodeContext context) : IClusterHost
 {
     private readonly SerialQueue _changes = new();
     private readonly TaskCompletionSource _started = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -20,6 +20,8 @@ internal sealed class NodeLifecycle(
     private (NodeRequest Request, NewKey Key)? _asked;
 
     public NodeSettings Settings => settings;
+
+    public NodeContext Context => context;
 
     /// <summary>The running node; null before it belongs to a cluster.</summary>
     public RunningNode? Runtime => _runtime;

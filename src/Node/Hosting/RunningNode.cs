@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
@@ -22,7 +23,7 @@ namespace Ublk.Node.Hosting;
 /// A running cluster node: its part of the metadata, its loops with replicas and volumes, and its peer
 /// server. The parts start in dependency order and stop in reverse order.
 /// </summary>
-internal sealed class RunningNode : IAsyncDisposable
+internal sealed class RunningNode : IClusterNode, IAsyncDisposable
 {
     private readonly PeerServer _server;
     private readonly VoterReconciler _voters;
@@ -34,7 +35,7 @@ internal sealed class RunningNode : IAsyncDisposable
 
     private RunningNode(
         NodeDirectory directory, ClusterMetadata metadata, NodeCredentials credentials, PeerClients peers,
-        VolumeServices host, NodeVolumes volumes, INodeAgents agents, Certifier certifier,
+        VolumeServices host, NodeVolumes volumes, Certifier certifier,
         CertificateRenewer certificates, PeerServer server, VoterReconciler voters,
         SynchronizedController control, IReadOnlyList<string> seeds, SnapshotStore store,
         DuplicateGuard guard, NodeContext context)
@@ -42,7 +43,7 @@ internal sealed class RunningNode : IAsyncDisposable
         Directory = directory;
         Metadata = metadata;
         Credentials = credentials;
-        Agents = agents;
+        Storage = new NodeStorage(this);
         Peers = peers;
         Control = control;
         Certifier = certifier;
@@ -76,11 +77,10 @@ internal sealed class RunningNode : IAsyncDisposable
     /// <summary>Its own current addresses.</summary>
     public NodeContact Contact => Addresses.Of(Identity.Node, Identity.Address);
 
-    /// <summary>Answers the cluster's requests to this node.</summary>
-    public required LocalAgent Agent { get; init; }
+    public required ConcurrentDictionary<ulong, JobProgressReport> Jobs { get; init; }
 
     /// <summary>Puts questions to the cluster's nodes.</summary>
-    public required PeerRpcClient Rpcs { get; init; }
+    public required IRpcClient Rpcs { get; init; }
 
     /// <summary>The filesystems that are frozen for a snapshot.</summary>
     public required VolumeFreezes Freezes { get; init; }
@@ -97,11 +97,12 @@ internal sealed class RunningNode : IAsyncDisposable
     /// <summary>The cluster's metadata.</summary>
     public ClusterMetadata Metadata { get; }
 
+    INodeMetadata IClusterNode.Metadata => Metadata;
+
     /// <summary>Its certificate and the peers that it trusts.</summary>
     public NodeCredentials Credentials { get; }
 
-    /// <summary>Agents for sending requests to the cluster's nodes.</summary>
-    public INodeAgents Agents { get; }
+    public INodeStorage Storage { get; }
 
     /// <summary>Clients for the other nodes.</summary>
     public PeerClients Peers { get; }
@@ -138,6 +139,19 @@ internal sealed class RunningNode : IAsyncDisposable
 
     /// <summary>The volumes attached to this node, for heartbeats.</summary>
     public Task<IReadOnlyList<HeldVolume>> HeldAsync() => _volumes.HeldAsync();
+
+    public async Task TellAsync(string voter, Heartbeat beat)
+    {
+        try
+        {
+            await Peers.TellAsync(voter, beat);
+        }
+        catch (MetadataException)
+        {
+            // The next heartbeat follows soon, and other nodes detect a silent voter.
+            Metadata.Doubt(voter);
+        }
+    }
 
     /// <summary>Whether its I/O loops respond within the limit.</summary>
     /// <param name="limit">How long to wait.</param>
@@ -225,7 +239,7 @@ internal sealed class RunningNode : IAsyncDisposable
         var freezes = new VolumeFreezes(host.Hook, host.Run, time);
         freezes.Resume();
         WriterSide.Map(context.Rpcs, volumes, freezes, metadata);
-        var rpcs = new PeerRpcClient(context.Rpcs, identity.Node, peers);
+        var rpcs = new PeerRpcClient(context.Rpcs, identity.Node, peers.To, time);
         var store = new SnapshotStore(host, settings.SnapshotRoom, rpcs, metadata.Levels);
         store.Open(context.Rpcs);
         var control = new SynchronizedController(identity.Node, settings.Control, time);
@@ -238,10 +252,10 @@ internal sealed class RunningNode : IAsyncDisposable
         {
             Guard = guard, Snapshots = store,
         };
-        var agents = new NodeAgents(agent, identity.Node, peers);
+        agent.Map(context.Rpcs);
         LevelQuery levels = metadata.Levels;
         var admission = new Admission(
-            metadata, new JoinPlanner(metadata, book, levels, agents), book, settings.CertificateLife, time);
+            metadata, new JoinPlanner(metadata, book, levels, rpcs), book, settings.CertificateLife, time);
         PeerServer server = await PeerServer.StartAsync(
             ListenPorts.At(settings.Listen, NodePorts.Http(book.Of(identity.Node, identity.Address).Address)),
             new PeerServices
@@ -249,7 +263,6 @@ internal sealed class RunningNode : IAsyncDisposable
                 Credentials = credentials,
                 Metadata = metadata,
                 Addresses = book,
-                Agent = agent,
                 Control = control,
                 Join = admission,
                 Rpcs = context.Rpcs,
@@ -258,7 +271,7 @@ internal sealed class RunningNode : IAsyncDisposable
             });
         var certifier = new Certifier(admission, metadata, peers);
         return new RunningNode(
-            directory, metadata, credentials, peers, host, volumes, agents, certifier,
+            directory, metadata, credentials, peers, host, volumes, certifier,
             new CertificateRenewer(
                 identity, credentials, certifier, new CaRotator(metadata, levels, time),
                 host.Events, log, time),
@@ -266,7 +279,7 @@ internal sealed class RunningNode : IAsyncDisposable
             settings.Peers, store, guard, context)
         {
             Freezes = freezes,
-            Agent = agent,
+            Jobs = agent.Jobs,
             Rpcs = rpcs,
         };
     }

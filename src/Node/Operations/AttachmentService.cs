@@ -129,8 +129,8 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
         }
 
         await cluster.NeedLevelAsync(state, ClusterRules.SteeringLevel, cancellationToken);
-        _ = await cluster.Node.Agents.Of(to).AttachAsync(
-            At(request.Nbd, peerRequest) with { IsShare = true }, cancellationToken);
+        _ = await cluster.AskAsync(
+            to.Id, NodeRpcs.Attach, At(request.Nbd, peerRequest) with { IsShare = true }, cancellationToken);
         return await cluster.ChangedVolumeAsync(volume, cancellationToken);
     }
 
@@ -182,8 +182,9 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
                 throw new CommandException(ExitCode.TimedOut, $"node {node.Name} does not answer");
             }
 
-            await cluster.Node.Agents.Of(node).DetachAsync(
-                new PeerDetachRequest(volume, isForced) { IsUnshare = true }, cancellationToken);
+            await cluster.AskAsync(
+                node.Id, NodeRpcs.Detach, new PeerDetachRequest(volume, isForced) { IsUnshare = true },
+                cancellationToken);
         }
         catch (CommandException silent) when (silent.Code == ExitCode.TimedOut)
         {

@@ -39,9 +39,9 @@ internal sealed class BenchSurveyor(ClusterAccess cluster, TimeProvider time)
     {
         routes.Map(VolumeApi.SurveyVolume, call => SurveyAsync(call.Volume, call.Ended));
         routes.Map(VolumeApi.ReserveExport, async call =>
-            new ExportReservation(await cluster.Node.Volumes.ReserveExportAsync(call.Volume)));
+            new ExportReservation(await cluster.Running.Volumes.ReserveExportAsync(call.Volume)));
         rpcs.Map(s_imageUse, (name, ended) =>
-            Task.Run(() => UseOf(cluster.Node.Services.Replicas.ImageOf(name)), ended));
+            Task.Run(() => UseOf(cluster.Running.Services.Replicas.ImageOf(name)), ended));
     }
 
     public async Task<BenchSurvey> SurveyAsync(string name, CancellationToken cancellationToken)
@@ -57,7 +57,7 @@ internal sealed class BenchSurveyor(ClusterAccess cluster, TimeProvider time)
             async replica => observed.State.Node(replica.Node) is { } node
                 ? await SurveyAsync(node, new ReplicaName(volume.Id, replica.Id), cancellationToken)
                 : new SurveyedReplica($"{replica.Node}") { Problem = "it was removed" }));
-        RunningNode own = cluster.Node;
+        RunningNode own = cluster.Running;
         string folder = own.Services.Replicas.DiskOf(
             new ReplicaName(volume.Id, VolumePlaces.LocalOf(volume, own.Services)?.Id ?? 0)).Folder;
         return new BenchSurvey(

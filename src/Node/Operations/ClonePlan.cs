@@ -69,7 +69,7 @@ internal sealed record ClonePlan(
     private static async Task<FoundCopy[]> VerifiedAsync(
         ClusterAccess cluster, FoundCopy[] copies, CancellationToken cancellationToken)
     {
-        using var limit = new CancellationTokenSource(SnapshotRpcs.Verify.Limit, cluster.Node.Services.Time);
+        using var limit = new CancellationTokenSource(SnapshotRpcs.Verify.Limit, cluster.Time);
         using var both = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
         Task[] checks = [.. copies.Select(
             copy => cluster.Node.Rpcs.AskAsync(copy.Node, SnapshotRpcs.Verify, copy.Stored.Id, both.Token))];

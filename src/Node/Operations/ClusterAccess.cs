@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
@@ -10,7 +11,7 @@ using Ublk.Replication.Runtime;
 namespace Ublk.Node.Operations;
 
 /// <summary>How operations and jobs read the cluster, and send commands and requests. Any thread.</summary>
-internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
+internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
 {
     private const int MaxUpdateAttempts = 20;
     private const int MaxAttachAttempts = 10;
@@ -21,9 +22,24 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
 
     public TimeSpan StatusTimeout => host.Settings.StatusTimeout;
 
-    public RunningNode Node => host.Required;
+    public IClusterNode Node => host.Node;
 
-    public ClusterMetadata Metadata => Node.Metadata;
+    /// <inheritdoc cref="IClusterHost.Required"/>
+    public RunningNode Running => host.Required;
+
+    public INodeMetadata Metadata => Node.Metadata;
+
+    public TimeProvider Time => time;
+
+    public ILogger Log { get; } = host.Context.Logs.CreateLogger("qublk");
+
+    /// <inheritdoc cref="VolumeLog.Tell"/>
+    public void Tell(string volume, string kind, string text) =>
+        Log.Tell(host.Context.Events, volume, kind, text);
+
+    public Task ReportDamageAsync(
+        VolumeRecord volume, IEnumerable<DamageRecord> found, IEnumerable<DamageRecord> cleared) =>
+        Metadata.ReportDamageAsync(Log, volume, found, cleared);
 
     /// <summary>
     /// Asks all nodes, for a display that is refreshed: it hardly waits for one that is known as silent.
@@ -95,7 +111,7 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
     {
         NodeContact[] contacts = Node.Addresses.Contacts;
         NodeReports answers = await _rpcs.AskAsync(
-            Node.Agents,
+            Node.Rpcs,
             state.Nodes.Where(node => node.Standing != NodeStanding.Removed && isAsked(node)),
             timeout, cancellationToken, only);
         foreach (NodeContact contact in contacts)
@@ -169,17 +185,19 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         state.Volume(volume.Name) is { } now && now.Id == volume.Id ? now
         : throw new CommandException(ExitCode.NotFound, $"volume {volume.Name} was deleted meanwhile");
 
-    public INodeAgent AgentOf(uint node) => Node.Agents.Of(MemberOf(node));
+    /// <inheritdoc cref="IRpcClient.AskAsync"/>
+    public Task<TResponse> AskAsync<TRequest, TResponse>(
+        uint node, Rpc<TRequest, TResponse> rpc, TRequest request, CancellationToken cancellationToken) =>
+        Node.Rpcs.AskAsync(MemberOf(node), rpc, request, cancellationToken);
 
     /// <summary>Asks a node to delete a replica's files. Returns why they stay, or null.</summary>
     public async Task<string?> RemoveFilesAsync(
         uint node, PeerRemovalRequest request, CancellationToken cancellationToken) =>
         // An older release deletes whatever it is asked to.
         request.Cause == RemovalCause.Leftover &&
-        !(await AgentOf(node).ReportAsync(cancellationToken)).DecidesRemovals
+        !(await AskAsync(node, NodeRpcs.Report, null, cancellationToken)).DecidesRemovals
             ? "that node runs release 0.2 or older, which cannot tell whether the data is needed"
-            : (await Node.Rpcs.AskAsync(MemberOf(node), PeerRemovalRequest.Rpc, request, cancellationToken))
-                .ReasonToKeep;
+            : (await AskAsync(node, PeerRemovalRequest.Rpc, request, cancellationToken)).ReasonToKeep;
 
     public static VolumeRecord VolumeIn(ClusterState state, string volume) => state.Volume(volume) ??
         throw new CommandException(ExitCode.NotFound,
@@ -272,7 +290,7 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
         {
             var request =
                 new PeerDetachRequest(volume, isForced) { IsOnlyTemporary = attachment.IsTemporary };
-            await AgentOf(attachment.Node).DetachAsync(request, cancellationToken);
+            await AskAsync(attachment.Node, NodeRpcs.Detach, request, cancellationToken);
         }
         catch (CommandException silent) when (silent.Code == ExitCode.TimedOut)
         {
@@ -319,11 +337,11 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
 
         try
         {
-            _ = await Node.Agents.Of(to).AttachAsync(PeerRequestFor(volume, from, to), cancellationToken);
+            _ = await AskAsync(to.Id, NodeRpcs.Attach, PeerRequestFor(volume, from, to), cancellationToken);
         }
         catch (CommandException failure)
         {
-            _ = await AgentOf(from.Node).AttachAsync(request, CancellationToken.None);
+            _ = await AskAsync(from.Node, NodeRpcs.Attach, request, CancellationToken.None);
             throw new CommandException(failure.Code,
                 $"volume {volume} was not moved, because node {to.Name} could not attach it: " +
                 failure.Message);
@@ -361,7 +379,7 @@ internal sealed class ClusterAccess(NodeLifecycle host, TimeProvider time)
                 bool mayEnd = (wasTemporary || attempt > 1) && await Node.Levels
                     .AllKnowAsync(ClusterRules.JobsLevel, cancellationToken);
                 await ReleaseAsync(request.Volume, isOwn: mayEnd, cancellationToken);
-                _ = await Node.Agents.Of(node).AttachAsync(request, cancellationToken);
+                _ = await AskAsync(node.Id, NodeRpcs.Attach, request, cancellationToken);
                 return;
             }
             catch (CommandException busy) when (busy.Code == ExitCode.Busy && attempt < MaxAttachAttempts)

@@ -11,15 +11,14 @@ namespace Ublk.Node.Operations;
 /// </summary>
 internal sealed class ClusterOperations
 {
-    private readonly NodeLifecycle _host;
     private readonly RecentEvents _events;
     private readonly TimeProvider _time;
     private readonly JobRegistry _jobs;
     private readonly OrphanCollector _orphans;
 
-    public ClusterOperations(NodeLifecycle host, RecentEvents events, TimeProvider time)
+    public ClusterOperations(IClusterHost host, RecentEvents events, TimeProvider time)
     {
-        (_host, _events, _time) = (host, events, time);
+        (_events, _time) = (events, time);
         Cluster = new ClusterAccess(host, time);
         _jobs = new JobRegistry(Cluster, events, time);
         _orphans = new OrphanCollector(Cluster, events, time);
@@ -51,7 +50,7 @@ internal sealed class ClusterOperations
         Nodes.Map(routes);
         Volumes.Map(routes);
         Replicas.Map(routes);
-        new DiskService(Cluster, _jobs, Replicas, _events, _time).Map(routes);
+        new DiskService(Cluster, _jobs, Replicas, _events).Map(routes);
         new AttachmentService(Cluster, _events).Map(routes);
         Changes.Map(routes);
         new UpgradeService(Cluster, Status, _jobs, _time).Map(routes);
@@ -63,7 +62,6 @@ internal sealed class ClusterOperations
     /// <param name="ending">Stops the work; the next leader continues the jobs.</param>
     public async Task RunAsync(TimeSpan? orphanLife, NodeContext context, CancellationToken ending)
     {
-        await _host.Started.WaitAsync(ending);
         var runner = new JobRunner(Cluster, _jobs, new JobSteps(Cluster, _jobs, _time), _time);
         List<Task> loops =
         [

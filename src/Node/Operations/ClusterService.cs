@@ -8,7 +8,7 @@ namespace Ublk.Node.Operations;
 
 /// <summary>Answers requests about the cluster as a whole.</summary>
 internal sealed class ClusterService(
-    NodeLifecycle host, ClusterAccess cluster, JobRegistry jobs, RecentEvents events, TimeProvider time)
+    IClusterHost host, ClusterAccess cluster, JobRegistry jobs, RecentEvents events, TimeProvider time)
 {
     private static readonly TimeSpan s_watchLimit = TimeSpan.FromSeconds(20);
 
@@ -24,7 +24,7 @@ internal sealed class ClusterService(
 
     public async Task<ClusterView> StatusAsync(CancellationToken cancellationToken)
     {
-        if (host.Runtime is null)
+        if (!host.Started.IsCompleted)
         {
             return new ClusterView
             {

@@ -24,7 +24,6 @@ internal sealed class ControlLoop : IAsyncDisposable
     // adds to the time needed to detect a silent node.
     private static readonly TimeSpan s_look = s_period / 4;
 
-    private readonly NodeLifecycle _host;
     private readonly ClusterOperations _operations;
     private readonly RecentEvents _events;
     private readonly TimeProvider _time;
@@ -35,14 +34,13 @@ internal sealed class ControlLoop : IAsyncDisposable
     private Task _timing = Task.CompletedTask;
     private (ClusterState? State, IReadOnlyList<string>? Voters, uint[] Nodes) _keepers = (null, null, []);
 
-    /// <summary>Starts the loop, which waits until the daemon has a node.</summary>
-    public ControlLoop(NodeLifecycle host, ClusterOperations operations, NodeContext context, ILogger log)
+    /// <summary>Starts the loop. The node must be running.</summary>
+    public ControlLoop(ClusterOperations operations, NodeContext context)
     {
-        _host = host;
         _operations = operations;
         _events = context.Events;
         _time = context.Time;
-        _log = log;
+        _log = operations.Cluster.Log;
         _running = context.WatchAsync("control loop", Task.Run(RunAsync), _ending.Token);
     }
 
@@ -51,28 +49,21 @@ internal sealed class ControlLoop : IAsyncDisposable
     {
         await _ending.CancelAsync();
         await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (_host.Runtime is { } node)
-        {
-            Heartbeat beat = node.BeatOf([], isPausing: true);
-            await Task.WhenAll(OthersOf(node).Select(voter => TellAsync(node, voter, beat)));
-        }
-
+        IClusterNode node = _operations.Cluster.Node;
+        Heartbeat beat = node.BeatOf([], isPausing: true);
+        await Task.WhenAll(OthersOf(node).Select(voter => node.TellAsync(voter, beat)));
         _ending.Dispose();
     }
 
     private async Task RunAsync()
     {
+        IClusterNode node = _operations.Cluster.Node;
         using var timer = new PeriodicTimer(s_look, _time);
         IReadOnlyList<HeldVolume> held = [];
         long beatAt = 0;
         int beats = 0;
         while (await timer.WaitForNextTickAsync(_ending.Token))
         {
-            if (_host.Runtime is not { } node)
-            {
-                continue;
-            }
-
             bool leads = node.Metadata.IsLeader;
             bool isDue = beats == 0 || timer.Period == s_period ||
                 _time.GetElapsedTime(beatAt) > s_period - (s_look / 2);
@@ -104,7 +95,7 @@ internal sealed class ControlLoop : IAsyncDisposable
         }
     }
 
-    private void Beat(RunningNode node, IReadOnlyList<HeldVolume> held)
+    private void Beat(IClusterNode node, IReadOnlyList<HeldVolume> held)
     {
         Heartbeat beat = node.BeatOf(held, isPausing: false);
         node.Control.Hear(beat);
@@ -113,28 +104,15 @@ internal sealed class ControlLoop : IAsyncDisposable
             // Send a voter no further heartbeat until the previous one is answered or times out.
             if (_telling.GetValueOrDefault(voter) is not { IsCompleted: false })
             {
-                _telling[voter] = TellAsync(node, voter, beat);
+                _telling[voter] = node.TellAsync(voter, beat);
             }
         }
     }
 
-    private static IEnumerable<string> OthersOf(RunningNode node) =>
+    private static IEnumerable<string> OthersOf(IClusterNode node) =>
         node.Metadata.Voters.Where(voter => voter != node.Metadata.Address);
 
-    private static async Task TellAsync(RunningNode node, string voter, Heartbeat beat)
-    {
-        try
-        {
-            await node.Peers.TellAsync(voter, beat);
-        }
-        catch (MetadataException)
-        {
-            // The next heartbeat follows soon, and other nodes detect a silent voter.
-            node.Metadata.Doubt(voter);
-        }
-    }
-
-    private void Act(RunningNode node)
+    private void Act(IClusterNode node)
     {
         ClusterState state = node.Metadata.State;
         uint? leader = node.Metadata.Leader is { } address ? node.Addresses.Find(address)?.Node : null;
@@ -156,7 +134,7 @@ internal sealed class ControlLoop : IAsyncDisposable
     }
 
     // Asks the new hosts, because their heartbeats tell of a served volume up to seconds later.
-    private async Task TimeFailoversAsync(RunningNode node)
+    private async Task TimeFailoversAsync(IClusterNode node)
     {
         ClusterState state = node.Metadata.State;
         IReadOnlyList<VolumeRecord> volumes = node.Control.Failovers.OpenIn(state);
@@ -182,7 +160,7 @@ internal sealed class ControlLoop : IAsyncDisposable
         return _keepers.Nodes;
     }
 
-    private async Task ActAsync(RunningNode node, ControlAction action, VolumeRecord subject)
+    private async Task ActAsync(IClusterNode node, ControlAction action, VolumeRecord subject)
     {
         using Activity? span = Spans.Begin(action is TakeOverAction or ReleaseAction ? "failover" : "repair")
             ?.SetTag(Spans.Volume, action.Volume).SetTag("qublk.reason", action.Reason);
@@ -221,7 +199,7 @@ internal sealed class ControlLoop : IAsyncDisposable
     }
 
     // Never forwarded: another leader must decide from the heartbeats that it receives itself.
-    private static async Task<string?> ProposeAsync(RunningNode node, ClusterCommand command)
+    private static async Task<string?> ProposeAsync(IClusterNode node, ClusterCommand command)
     {
         CommandAnswer answer = await node.Metadata.ExecuteHereAsync(command);
         if (answer.Status == CommandStatus.Done)

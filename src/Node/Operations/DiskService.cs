@@ -2,24 +2,19 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
-using Ublk.Node.Disks;
 using Ublk.Node.Hosting;
-using Ublk.Uring;
 using static Ublk.Node.Operations.ClusterAccess;
 
 namespace Ublk.Node.Operations;
 
 /// <summary>Adds, drains and removes the disks of nodes.</summary>
 internal sealed class DiskService(
-    ClusterAccess cluster, JobRegistry jobs, ReplicaService replicas, RecentEvents events, TimeProvider time)
+    ClusterAccess cluster, JobRegistry jobs, ReplicaService replicas, RecentEvents events)
 {
-    private const UnixFileMode Private =
-        UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
-
     // Two requests must not both find a filesystem unused.
     private readonly SerialQueue _additions = new();
 
-    private NodeDisks Own => cluster.Node.Services.Replicas.Disks;
+    private INodeStorage Own => cluster.Node.Storage;
 
     public void Map(AdminRoutes routes)
     {
@@ -39,9 +34,6 @@ internal sealed class DiskService(
         node.Id, node.Version,
         [.. node.Disks.Where(other => other.Name != disk.Name).Append(disk)
             .OrderBy(one => one.Path is not null).ThenBy(one => one.Name, StringComparer.Ordinal)]);
-
-    private static CommandException Refusal(string why, string? advice = null) =>
-        new(ExitCode.Busy, $"nothing was changed: {why}", advice);
 
     private async Task<DiskView> AddAsync(DiskRequest request, CancellationToken cancellationToken)
     {
@@ -65,17 +57,9 @@ internal sealed class DiskService(
         }
 
         bool isNew = node.Disk(disk.Name) is null;
-        disk = await Task.Run(() =>
-        {
-            if (disk.Path is null)
-            {
-                return disk;
-            }
-
-            return isNew ? Prepared(disk) : Present(disk);
-        });
+        disk = disk.Path is null ? disk : await Own.PrepareDiskAsync(disk, isNew);
         await cluster.UpdateNodeAsync(node.Name, now => With(now, disk), CancellationToken.None);
-        await Task.Run(() => Own.Find(disk.Name)?.Check(isDoubted: false), CancellationToken.None);
+        await Own.CheckDiskAsync(disk.Name);
         if (isNew)
         {
             events.Add(
@@ -87,9 +71,9 @@ internal sealed class DiskService(
 
     private DiskRecord RecordOf(DiskRequest request, NodeRecord node)
     {
-        string? path = request.Path == cluster.Node.Directory.Root.TrimEnd('/') ? null : request.Path;
+        string? path = request.Path == Own.DataDirectory ? null : request.Path;
         string name = request.Name ?? (path is null ? DiskRecord.FirstName
-            : node.Disks.Where(one => one.Path == path).MaxBy(one => Own.Find(one.Name)?.IsReadable)?.Name ??
+            : node.Disks.Where(one => one.Path == path).MaxBy(one => Own.IsReadable(one.Name))?.Name ??
                 Path.GetFileName(path).ToLowerInvariant());
         if (ClusterRules.ProblemOfName(name) is { } problem)
         {
@@ -98,59 +82,12 @@ internal sealed class DiskService(
 
         DiskRecord disk = node.Disk(name) ?? new DiskRecord(name, path);
         return disk.Path != path
-            ? throw Refusal($"node {node.Name} has a disk {name} already", "choose another --name")
+            ? throw new CommandException(ExitCode.Busy,
+                $"nothing was changed: node {node.Name} has a disk {name} already", "choose another --name")
             : disk with
             {
                 Class = request.Class == "" ? null : request.Class ?? disk.Class, IsDraining = false,
             };
-    }
-
-    // A new filesystem in its place is another disk. As this one, it would pass for sound, and nothing would
-    // rebuild its replicas.
-    private DiskRecord Present(DiskRecord disk) => Directory.Exists(Own.FolderOf(disk)) ? disk
-        : throw Refusal(
-            $"disk {disk.Name} is not mounted at {disk.Path}. Mount it; or, if a new disk has taken its " +
-            "place, add that under another --name");
-
-    private DiskRecord Prepared(DiskRecord disk)
-    {
-        (string path, string folder) = (disk.Path!, Own.FolderOf(disk));
-        string device = (Directory.Exists(path) ? PathStatus.DeviceOf(path) : null) ??
-            throw new CommandException(ExitCode.NotFound, $"there is no directory {path}");
-
-        // Its room would be promised twice; and it is most likely a mount point without its disk.
-        string[] taken =
-        [
-            .. Own.All.Where(one => one.IsReadable).Select(one => one.Folder),
-            cluster.Node.Directory.Root, "/",
-        ];
-        if (Array.Find(taken, other => PathStatus.DeviceOf(other) == device) is { } shared)
-        {
-            throw Refusal(
-                $"{path} is on the same filesystem as {shared}", "mount a disk of its own there first");
-        }
-
-        if (Array.Find(
-            Directory.GetDirectories(path, NodeDisks.FolderPrefix + "*"),
-            other => other != folder && Directory.EnumerateFiles(other, "*.img").Any()) is { } foreign)
-        {
-            if (Own.All.FirstOrDefault(one => Path.GetFileName(one.Folder) == Path.GetFileName(foreign))
-                is { } moved)
-            {
-                throw Refusal(
-                    $"{path} is disk {moved.Name} of this node",
-                    $"mount it at {Path.GetDirectoryName(moved.Folder)}");
-            }
-
-            throw Refusal(
-                $"{foreign} holds replicas of another node or disk, which may be the last copies",
-                "add another disk, or move that folder away");
-        }
-
-        IReadOnlyList<CheckReport> checks = DiskProbe.Run(path, time);
-        _ = Directory.CreateDirectory(folder, Private);
-        DurableFile.SyncDirectory(path);
-        return disk with { Findings = DiskProbe.Summary(checks) };
     }
 
     private async Task<JobView> DrainAsync(

@@ -139,7 +139,7 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
         JobRecord job, CancellationToken cancellationToken)
     {
         string? leader = cluster.Metadata.Leader;
-        return !job.IsRunning || IsDueHere(job) ? cluster.Node.Agent.Jobs.Values
+        return !job.IsRunning || IsDueHere(job) ? cluster.Node.Jobs.Values
             : (await cluster.ObserveAsync(
             cluster.Metadata.State, leader, node => node.Address == leader, QueryTimeout.Short,
             cancellationToken)).Jobs;

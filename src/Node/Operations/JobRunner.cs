@@ -17,7 +17,7 @@ internal sealed class JobRunner(ClusterAccess cluster, JobRegistry jobs, JobStep
     // When each unfinished change was first seen; null once it has had its job.
     private Dictionary<(string Volume, ulong Configuration, string? Restore), long?> _unfinished = [];
 
-    private ILogger Log => cluster.Node.Services.Log;
+    private ILogger Log => cluster.Log;
 
     /// <summary>Runs until it is cancelled.</summary>
     public async Task RunAsync(CancellationToken ending)
@@ -69,7 +69,7 @@ internal sealed class JobRunner(ClusterAccess cluster, JobRegistry jobs, JobStep
         }
         finally
         {
-            _ = cluster.Node.Agent.Jobs.TryRemove(id, out _);
+            _ = cluster.Node.Jobs.TryRemove(id, out _);
         }
     }
 
@@ -104,12 +104,12 @@ internal sealed class JobRunner(ClusterAccess cluster, JobRegistry jobs, JobStep
     private void Say(JobRecord job, string text, double? part)
     {
         string step = About(job, text);
-        if (cluster.Node.Agent.Jobs.GetValueOrDefault(job.Id)?.Step != step)
+        if (cluster.Node.Jobs.GetValueOrDefault(job.Id)?.Step != step)
         {
             JobLog.Step(Log, job, VolumeOf(job), text);
         }
 
-        cluster.Node.Agent.Jobs[job.Id] = new(job.Id, step, part);
+        cluster.Node.Jobs[job.Id] = new(job.Id, step, part);
     }
 
     private string About(JobRecord job, string text) =>

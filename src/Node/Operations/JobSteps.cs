@@ -74,7 +74,7 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
                     snapshot.CopiesIn(state).All(place => place.Node == id)
                 select (volume.Name, snapshot.Name))
             {
-                cluster.Node.Services.Tell(volume, "snapshot-lost",
+                cluster.Tell(volume, "snapshot-lost",
                     $"snapshot {volume}@{snapshot} is lost: its last copy was on a host that was replaced");
             }
         }
@@ -168,7 +168,8 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
             else
             {
                 bool takesOver = volume.Attachment is not null;
-                _ = await cluster.AgentOf(to.Id).AttachAsync(
+                _ = await cluster.AskAsync(
+                    to.Id, NodeRpcs.Attach,
                     cluster.PeerRequestFor(volume.Name, from, to) with { TakesOver = takesOver },
                     work.Ending);
             }
@@ -227,7 +228,7 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
         {
             await new SnapshotSteps(cluster, target, work).ReadAllAsync();
             VolumeRecord now = await target.ReadAsync();
-            await cluster.Node.Services.ReportDamageAsync(now, [], now.ImageDamage());
+            await cluster.ReportDamageAsync(now, [], now.ImageDamage());
         }
 
         if ((await target.ReadAsync()).ImageDamage().Intersect(volume.ImageDamage()).Any())
@@ -269,8 +270,8 @@ internal sealed class JobSteps(ClusterAccess cluster, JobRegistry jobs, TimeProv
             if (isReady && (time.GetElapsedTime(unreadyAt) > 2 * JobWork.GoneAfter ||
                 writer!.Places.All(place => place.Stage == ReplicaStage.InSync)))
             {
-                await cluster.AgentOf(volume.Attachment!.Node).ScrubAsync(
-                    new PeerScrubRequest(name), work.Ending)
+                await ((Task)cluster.AskAsync(
+                    volume.Attachment!.Node, NodeRpcs.Scrub, new PeerScrubRequest(name), work.Ending))
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 

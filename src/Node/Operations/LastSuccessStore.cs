@@ -65,12 +65,12 @@ internal sealed class LastSuccessStore
     public Successes Known => _known;
 
     /// <summary>Tells the host of a volume, and the nodes of its replicas, of a clean scrub.</summary>
-    public static Task TellScrubAsync(RunningNode teller, VolumeRecord volume, DateTimeOffset at) =>
+    public static Task TellScrubAsync(IClusterNode teller, VolumeRecord volume, DateTimeOffset at) =>
         TellAsync(teller, Successes.OfScrub(volume.Id, at), node =>
             volume.Attachment?.Node == node || volume.Replicas.Any(replica => replica.Node == node));
 
     /// <summary>Tells all nodes of a drill that passed.</summary>
-    public static Task TellDrillAsync(RunningNode teller, string scenario, DateTimeOffset at) =>
+    public static Task TellDrillAsync(IClusterNode teller, string scenario, DateTimeOffset at) =>
         TellAsync(teller, Successes.OfDrill(scenario, at), _ => true);
 
     /// <summary>Adds news. Blocks.</summary>
@@ -85,7 +85,7 @@ internal sealed class LastSuccessStore
     }
 
     // A node that is down, or runs an older release, keeps its older time; queries take the latest of all.
-    private static async Task TellAsync(RunningNode teller, Successes news, Func<uint, bool> isTold) =>
+    private static async Task TellAsync(IClusterNode teller, Successes news, Func<uint, bool> isTold) =>
         await Task.WhenAll(teller.Metadata.State.Nodes.Where(node => node.IsMember && isTold(node.Id))
             .Select(Task (node) => teller.Rpcs.AskAsync(node, Rpc, news, CancellationToken.None)))
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -42,7 +42,7 @@ internal sealed class NodeReportQuery(TimeSpan shortLimit, TimeProvider time)
 
     /// <summary>Asks some nodes.</summary>
     public async Task<NodeReports> AskAsync(
-        INodeAgents agents, IEnumerable<NodeRecord> nodes, QueryTimeout timeout,
+        IRpcClient client, IEnumerable<NodeRecord> nodes, QueryTimeout timeout,
         CancellationToken cancellationToken, ReportScope? only = null)
     {
         var reports = new ConcurrentDictionary<uint, NodeReport>();
@@ -51,7 +51,7 @@ internal sealed class NodeReportQuery(TimeSpan shortLimit, TimeProvider time)
         {
             try
             {
-                reports[node.Id] = await AskAsync(agents, node, timeout, only, cancellationToken);
+                reports[node.Id] = await AskAsync(client, node, timeout, only, cancellationToken);
             }
             catch (Exception silent) when (ExitCodes.Of(silent) is not null)
             {
@@ -62,14 +62,14 @@ internal sealed class NodeReportQuery(TimeSpan shortLimit, TimeProvider time)
     }
 
     private async Task<NodeReport> AskAsync(
-        INodeAgents agents, NodeRecord node, QueryTimeout timeout, ReportScope? only,
+        IRpcClient client, NodeRecord node, QueryTimeout timeout, ReportScope? only,
         CancellationToken cancellationToken)
     {
         TimeSpan limit = timeout == QueryTimeout.Short ? shortLimit : LongLimit;
         if (_silent.TryGetValue(node.Id, out (Task<NodeReport> Last, long Since) before))
         {
             // This reply may be stale: it only shows that the node is back.
-            Task<NodeReport> last = before.Last.IsFaulted ? Ask(agents, node, only) : before.Last;
+            Task<NodeReport> last = before.Last.IsFaulted ? Ask(client, node, only) : before.Last;
             _silent[node.Id] = (last, before.Since);
 
             // A short query may have marked a node that is only slow. A long one still gives it its time.
@@ -80,7 +80,7 @@ internal sealed class NodeReportQuery(TimeSpan shortLimit, TimeProvider time)
         }
 
         long began = time.GetTimestamp();
-        Task<NodeReport> answer = Ask(agents, node, only);
+        Task<NodeReport> answer = Ask(client, node, only);
         try
         {
             return await WithinAsync(answer, node, limit, cancellationToken);
@@ -93,8 +93,8 @@ internal sealed class NodeReportQuery(TimeSpan shortLimit, TimeProvider time)
     }
 
     // The request continues after the caller stops waiting: its reply shows that the node is back.
-    private static Task<NodeReport> Ask(INodeAgents agents, NodeRecord node, ReportScope? only) =>
-        agents.Of(node).ReportAsync(CancellationToken.None, only);
+    private static Task<NodeReport> Ask(IRpcClient client, NodeRecord node, ReportScope? only) =>
+        client.AskAsync(node, NodeRpcs.Report, only, CancellationToken.None);
 
     private async Task<NodeReport> WithinAsync(
         Task<NodeReport> answer, NodeRecord node, TimeSpan limit, CancellationToken cancellationToken)

@@ -11,7 +11,7 @@ namespace Ublk.Node.Operations;
 
 /// <summary>Answers requests that add, show, change and remove nodes.</summary>
 internal sealed class NodeService(
-    NodeLifecycle host, ClusterAccess cluster, OrphanCollector orphans, RecentEvents events,
+    IClusterHost host, ClusterAccess cluster, OrphanCollector orphans, RecentEvents events,
     TimeProvider time)
 {
     public void Map(AdminRoutes routes)
@@ -66,7 +66,7 @@ internal sealed class NodeService(
         {
             try
             {
-                await cluster.Node.Peers.ExchangeAsync(address, record.Id, cancellationToken);
+                await cluster.Running.Peers.ExchangeAsync(address, record.Id, cancellationToken);
             }
             catch (MetadataException failure)
             {
@@ -79,7 +79,7 @@ internal sealed class NodeService(
 
         cluster.Node.Addresses.Update(
             cluster.Node.Addresses.Of(record).At(request.Address, request.DataAddress), time.GetUtcNow());
-        await cluster.Node.Peers.ExchangeAsync(wanted.Address, record.Id, cancellationToken);
+        await cluster.Running.Peers.ExchangeAsync(wanted.Address, record.Id, cancellationToken);
         events.Add("node-moved", node, $"node {node} is at {wanted.Address}");
         return await cluster.NodeAsync(node, cancellationToken);
     }
@@ -121,17 +121,18 @@ internal sealed class NodeService(
     {
         ClusterState state = await cluster.Metadata.ReadAsync(cancellationToken);
         NodeRecord record = NodeIn(state, node);
-        INodeAgent agent = cluster.Node.Agents.Of(record);
-        PeerRenewResponse made = await agent.RenewAsync(new PeerRenewRequest(null), cancellationToken);
+        PeerRenewResponse made = await cluster.AskAsync(
+            record.Id, NodeRpcs.Renew, new PeerRenewRequest(null), cancellationToken);
         string key = ClusterAuthority.HashOfRequest(made.Request!);
 
         // An earlier rotation may have stopped at any step: the key that the node presents must stay valid.
         string shown = record.Keys.FirstOrDefault(known => known == made.Shown) ?? record.Keys[0];
         _ = await cluster.ExecuteAsync(
             new ChangeNode(record.Id, record.Version) { Keys = [shown, key] }, cancellationToken);
-        string certificate = await cluster.Node.Certifier.CertifyAsync(
+        string certificate = await cluster.Running.Certifier.CertifyAsync(
             new PeerCertifyRequest(record.Id, made.Request!), cancellationToken);
-        _ = await agent.RenewAsync(new PeerRenewRequest(certificate), cancellationToken);
+        _ = await cluster.AskAsync(
+            record.Id, NodeRpcs.Renew, new PeerRenewRequest(certificate), cancellationToken);
         record = NodeIn(cluster.Metadata.State, node);
         _ = await cluster.ExecuteAsync(
             new ChangeNode(record.Id, record.Version) { Keys = [key] }, cancellationToken);

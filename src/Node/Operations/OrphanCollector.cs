@@ -12,9 +12,6 @@ namespace Ublk.Node.Operations;
 /// </summary>
 internal sealed class OrphanCollector(ClusterAccess cluster, RecentEvents events, TimeProvider time)
 {
-    // An empty file beside an image. Its date says since when the image is an orphan.
-    private const string Mark = ".orphan";
-
     private static readonly TimeSpan s_period = TimeSpan.FromMinutes(10);
 
     /// <summary>Removes a node's orphans now.</summary>
@@ -56,27 +53,11 @@ internal sealed class OrphanCollector(ClusterAccess cluster, RecentEvents events
 
     private async Task SweepAsync(TimeSpan life, CancellationToken ending)
     {
-        IReadOnlyList<string> orphans = (await cluster.Node.Agent.ReportAsync(ending)).Orphans;
-        string[] folders = [.. cluster.Node.Services.Replicas.Disks.All
-            .Where(disk => disk.Health.State is DiskState.Ok or DiskState.Full).Select(disk => disk.Folder)];
-        foreach (string stale in folders.SelectMany(folder => Directory.GetFiles(folder, $"*.img{Mark}"))
-            .Except(orphans.Select(image => image + Mark), StringComparer.Ordinal))
+        NodeRecord own = NodeIn(cluster.Metadata.State, cluster.Node.Identity.Name);
+        NodeReport report = await cluster.AskAsync(own.Id, NodeRpcs.Report, null, ending);
+        foreach (string image in cluster.Node.Storage.OlderThan(life, report.Orphans))
         {
-            File.Delete(stale);
-        }
-
-        foreach (string image in orphans.Where(
-            image => folders.Contains(Path.GetDirectoryName(image), StringComparer.Ordinal)))
-        {
-            if (!File.Exists(image + Mark))
-            {
-                await File.WriteAllBytesAsync(image + Mark, [], ending);
-            }
-            else if (time.GetUtcNow().UtcDateTime - File.GetLastWriteTimeUtc(image + Mark) >= life)
-            {
-                NodeRecord own = NodeIn(cluster.Metadata.State, cluster.Node.Identity.Name);
-                _ = await RemoveAsync(own, image, RemovalCause.Leftover, ending);
-            }
+            _ = await RemoveAsync(own, image, RemovalCause.Leftover, ending);
         }
     }
 

@@ -3,14 +3,6 @@ using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Node.Operations;
 
-/// <summary>What the files of a replica say of themselves.</summary>
-/// <param name="Incarnation">Their incarnation; null if it cannot be read.</param>
-internal readonly record struct ReplicaFilesFound(string? Incarnation)
-{
-    /// <summary>Whether the metadata had forgotten them, and has given their number out again.</summary>
-    public bool WereForgotten { get; init; }
-}
-
 /// <summary>
 /// Decides whether the files of a replica that the metadata no longer lists may be deleted. They may be the
 /// last copy of some writes, so in doubt they stay.

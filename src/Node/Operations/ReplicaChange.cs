@@ -177,14 +177,14 @@ internal sealed class ReplicaChange(
     // If the cluster has chosen a disk that turns out to be bad, it chooses again.
     private async Task FormatAsync(VolumeRecord volume, ReplicaRecord fresh)
     {
-        INodeAgent agent = cluster.AgentOf(fresh.Node);
         try
         {
-            await agent.MakeReplicaAsync(PeerRequestOf(volume, fresh, isFirst: false), work.Ending);
+            await cluster.AskAsync(
+                fresh.Node, NodeRpcs.MakeReplica, PeerRequestOf(volume, fresh, isFirst: false), work.Ending);
         }
         catch (CommandException failure) when (failure.Code == ExitCode.Failure && step.Node is null)
         {
-            NodeReport report = await agent.ReportAsync(work.Ending);
+            NodeReport report = await cluster.AskAsync(fresh.Node, NodeRpcs.Report, null, work.Ending);
             DiskView? disk = report.Disks?.FirstOrDefault(one => one.Name == fresh.Disk);
             if ((disk?.Problem ?? report.DiskProblem) is null)
             {

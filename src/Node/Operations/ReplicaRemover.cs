@@ -1,10 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Node.Disks;
-using Ublk.Node.Volumes;
 using Ublk.Replication.Runtime;
-using Ublk.Replication.Store;
 
 namespace Ublk.Node.Operations;
 
@@ -29,55 +26,13 @@ internal sealed class ReplicaRemover(ClusterAccess cluster)
                 ExitCode.Busy, $"replica {request.Replica} still belongs to volume {volume.Name}");
         }
 
-        NodeReplicas replicas = cluster.Node.Services.Replicas;
-        NodeDisk disk = replicas.DiskOf(name);
-        if (disk.IsReadable && replicas.Find(name) is null && !File.Exists(replicas.ImageOf(name)))
-        {
-            // Files that are not found may lie on a disk that cannot be read.
-            disk = replicas.Disks.All.FirstOrDefault(one => !one.IsReadable) ?? disk;
-        }
-
-        if (!disk.IsReadable)
-        {
-            string reason = $"its disk cannot be used ({disk.Health.Problem})";
-            Task<string> closed = replicas.CloseAsync(name, disk, _ => Task.FromResult(reason));
-            return new(disk.IsHung ? reason : await closed);
-        }
-
         // The files are looked at again when they are closed. If the health matters only then, they stay.
-        bool isWhole = volume is not null &&
-            RemovalRules.DependsOnHealth(request, volume, FilesOf(replicas.ImageOf(name))) &&
+        bool isWhole = volume is not null && cluster.Node.Storage.FilesOf(name) is { } found &&
+            RemovalRules.DependsOnHealth(request, volume, found) &&
             await IsWholeAsync(state, volume, cancellationToken);
-        return new PeerRemovalResponse(await replicas.CloseAsync(
-            name, disk, image => Task.Run(() => DeleteAsync(request, volume, image, isWhole))));
-    }
-
-    private static ReplicaFilesFound FilesOf(string image) =>
-        new(ReplicaStore.TryReadSuperblock(image)?.Identity.Incarnation.Value.ToString("x32"))
-        {
-            WereForgotten = File.Exists(image + NodeReplicas.ForgottenMark),
-        };
-
-    private async Task<string?> DeleteAsync(
-        PeerRemovalRequest request, VolumeRecord? volume, string image, bool isWhole)
-    {
-        if (File.Exists(image) &&
-            RemovalRules.ReasonToKeep(request, volume, FilesOf(image), isWhole) is { } reason)
-        {
-            return reason;
-        }
-
-        if (await cluster.Node.Snapshots.RemoveAllAsync(
-            new ReplicaName(request.Volume, request.Replica), image,
-            sparesManual: !request.DropsSnapshots && !RemovalRules.IsFinal(request, volume))
-            is [_, ..] spared)
-        {
-            return $"the replica has snapshots that have too few other copies: {string.Join(", ", spared)}";
-        }
-
-        ReplicaFormat.Remove(image);
-        File.Delete(image + NodeReplicas.ForgottenMark);
-        return null;
+        return new PeerRemovalResponse(await cluster.Node.Storage.RemoveAsync(
+            name, files => RemovalRules.ReasonToKeep(request, volume, files, isWhole),
+            sparesManual: !request.DropsSnapshots && !RemovalRules.IsFinal(request, volume)));
     }
 
     private async Task<bool> IsWholeAsync(

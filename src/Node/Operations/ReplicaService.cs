@@ -30,7 +30,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         VolumeRecord record = await cluster.ReadVolumeAsync(volume, cancellationToken);
         if (record.Attachment is { } attachment)
         {
-            await cluster.AgentOf(attachment.Node).ScrubAsync(new(volume), cancellationToken);
+            await cluster.AskAsync(attachment.Node, NodeRpcs.Scrub, new(volume), cancellationToken);
         }
         else if (!record.ImageDamage().Any() && !record.Snapshots.Any(record.IsDamaged))
         {
@@ -296,7 +296,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
     {
         try
         {
-            _ = await cluster.AgentOf(node).ReportAsync(CancellationToken.None);
+            _ = await cluster.AskAsync(node, NodeRpcs.Report, null, CancellationToken.None);
             return true;
         }
         catch (CommandException)

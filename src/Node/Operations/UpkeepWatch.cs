@@ -116,7 +116,8 @@ internal sealed class UpkeepWatch(
     {
         if (volume.Attachment is { } attachment)
         {
-            await cluster.AgentOf(attachment.Node).ScrubAsync(new PeerScrubRequest(volume.Name), ending);
+            await cluster.AskAsync(
+                attachment.Node, NodeRpcs.Scrub, new PeerScrubRequest(volume.Name), ending);
         }
 
         await BeginAsync(

@@ -175,7 +175,8 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
         {
             try
             {
-                await cluster.AgentOf(replica.Node).MakeRoomAsync(
+                await cluster.AskAsync(
+                    replica.Node, NodeRpcs.MakeSpace,
                     new PeerSpaceRequest(new ReplicaName(volume.Id, replica.Id), sizeBytes),
                     cancellationToken);
                 return null;
@@ -231,8 +232,8 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
         {
             NodeRecord to = observed.State.Node(
                 observed.ReportOf(before.Node) is null ? plan.Kept[0].Node : before.Node)!;
-            _ = await cluster.AgentOf(to.Id)
-                .AttachAsync(cluster.PeerRequestFor(volume, before, to), cancellationToken);
+            _ = await cluster.AskAsync(
+                to.Id, NodeRpcs.Attach, cluster.PeerRequestFor(volume, before, to), cancellationToken);
         }
 
         await WithWriterAsync(record, _ => InForceAsync(volume, s_forceLimit));

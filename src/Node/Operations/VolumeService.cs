@@ -87,8 +87,9 @@ internal sealed class VolumeService(
         try
         {
             await Task.WhenAll(
-                volume.Replicas.Select(replica => cluster.AgentOf(replica.Node).MakeReplicaAsync(
-                PeerRequestOf(volume, replica, isFirst: true) with { CloneOf = command.Original?.Source },
+                volume.Replicas.Select(replica => cluster.AskAsync(
+                    replica.Node, NodeRpcs.MakeReplica,
+                    PeerRequestOf(volume, replica, isFirst: true) with { CloneOf = command.Original?.Source },
                     cancellationToken)));
         }
         catch (Exception failure) when (failure is not OutOfMemoryException)

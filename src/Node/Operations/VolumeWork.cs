@@ -189,8 +189,8 @@ internal sealed class VolumeWork(ClusterAccess cluster, VolumeRecord subject, Jo
             NodeRecord node = await cluster.NextHolderAsync(volume, leaving: null);
             try
             {
-                _ = await cluster.AgentOf(node.Id)
-                    .AttachAsync(new PeerAttachRequest { Volume = _name }, work.Ending);
+                _ = await cluster.AskAsync(
+                    node.Id, NodeRpcs.Attach, new PeerAttachRequest { Volume = _name }, work.Ending);
                 _hasAttached = true;
             }
             catch (CommandException busy) when (busy.Code == ExitCode.Busy)

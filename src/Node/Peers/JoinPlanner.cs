@@ -7,7 +7,7 @@ namespace Ublk.Node.Peers;
 /// <summary>Builds the metadata command for a node that joins, as a new one or in place of another.</summary>
 /// <param name="levels">Tells whether all nodes support the command.</param>
 internal sealed class JoinPlanner(
-    IClusterMetadata metadata, AddressBook book, LevelQuery levels, INodeAgents agents)
+    IClusterMetadata metadata, AddressBook book, LevelQuery levels, IRpcClient nodes)
 {
     /// <summary>The address that the node will have.</summary>
     /// <exception cref="CommandException">There is no node to replace.</exception>
@@ -105,7 +105,7 @@ internal sealed class JoinPlanner(
     {
         try
         {
-            return await agents.Of(node).ReportAsync(cancellationToken);
+            return await nodes.AskAsync(node, NodeRpcs.Report, null, cancellationToken);
         }
         catch (CommandException)
         {

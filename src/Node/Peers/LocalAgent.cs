@@ -13,28 +13,11 @@ using Ublk.Wire.Ids;
 namespace Ublk.Node.Peers;
 
 /// <summary>Carries out the cluster's requests on this node.</summary>
-internal sealed class LocalAgent : INodeAgent
+internal sealed class LocalAgent(
+    NodeDirectory directory, IClusterMetadata metadata, NodeReplicas replicas, NodeVolumes volumes,
+    NodeCredentials credentials, SynchronizedController control)
 {
-    private readonly NodeDirectory _directory;
-    private readonly IClusterMetadata _metadata;
-    private readonly NodeReplicas _replicas;
-    private readonly NodeVolumes _volumes;
-    private readonly NodeCredentials _credentials;
-    private readonly SynchronizedController _control;
     private NewKey? _newKey;
-
-    /// <summary>Puts a node's parts together.</summary>
-    public LocalAgent(
-        NodeDirectory directory, IClusterMetadata metadata, NodeReplicas replicas, NodeVolumes volumes,
-        NodeCredentials credentials, SynchronizedController control)
-    {
-        _directory = directory;
-        _metadata = metadata;
-        _replicas = replicas;
-        _volumes = volumes;
-        _credentials = credentials;
-        _control = control;
-    }
 
     /// <summary>Knows of another daemon with this node's identity.</summary>
     public required DuplicateGuard Guard { get; init; }
@@ -44,31 +27,39 @@ internal sealed class LocalAgent : INodeAgent
     /// <summary>The progress of the recorded jobs that this node carries out, by job.</summary>
     public ConcurrentDictionary<ulong, JobProgressReport> Jobs { get; } = [];
 
-    // On another thread, so that a hung data directory blocks only this request.
-    public Task<NodeReport> ReportAsync(CancellationToken cancellationToken, ReportScope? only = null) =>
-        Task.Run(() => ReportAsync(only), cancellationToken);
+    public void Map(RpcRoutes routes)
+    {
+        // On another thread, so that a hung data directory blocks only this request.
+        routes.Map(NodeRpcs.Report, (only, ended) => Task.Run(() => ReportAsync(only), ended));
+        routes.Map(NodeRpcs.MakeReplica, MakeReplicaAsync);
+        routes.MapOrder(NodeRpcs.MakeSpace, request => TellingAsync(() => replicas.MakeRoomAsync(request)));
+        routes.Map(NodeRpcs.Attach, AttachAsync);
+        routes.MapOrder(NodeRpcs.Detach, DetachAsync);
+        routes.MapOrder(NodeRpcs.Scrub, ScrubAsync);
+        routes.Map(NodeRpcs.Renew, RenewAsync);
+    }
 
     private async Task<NodeReport> ReportAsync(ReportScope? only)
     {
-        StorageReport storage = await _replicas.ReportAsync(_metadata.State, only);
+        StorageReport storage = await replicas.ReportAsync(metadata.State, only);
         IReadOnlyList<DiskView> disks = storage.Disks;
         IReadOnlyDictionary<ReplicaName, long> snapshots = Snapshots.OwnBytes();
         return new NodeReport
         {
-            Node = _directory.Identity!.Node,
+            Node = directory.Identity!.Node,
             Version = ProgramVersion.Text,
             Level = ClusterRules.Level,
             FreeBytes = disks.Sum(disk => disk.FreeBytes),
             PromisedBytes = disks.Sum(disk => disk.PromisedBytes),
             TotalBytes = disks.Sum(disk => disk.TotalBytes),
-            CertificateExpiresAt = _credentials.Life.EndsAt,
-            CertificateProblem = _credentials.Problem,
-            Disk = _directory.DiskFindings,
+            CertificateExpiresAt = credentials.Life.EndsAt,
+            CertificateProblem = credentials.Problem,
+            Disk = directory.DiskFindings,
             Disks = disks,
             DiskProblem = disks is [var first, ..] && disks.All(one => one.Problem is not null)
                 ? first.Problem : null,
             Duplicate = Guard.Met,
-            HasDevices = _volumes.HasDevices,
+            HasDevices = volumes.HasDevices,
             Orphans = [.. storage.Orphans.Keys.Order(StringComparer.Ordinal)],
             OrphanBytes = storage.Orphans.Values.Sum(),
             MaxReplicas = NodeReplicas.Limit,
@@ -77,15 +68,16 @@ internal sealed class LocalAgent : INodeAgent
             Replicas = [.. storage.Replicas.Select(status =>
                 snapshots.TryGetValue(status.Name, out long bytes)
                     ? status with { SnapshotBytes = bytes } : status)],
-            Attachments = await _volumes.ReportAsync(),
-            Lost = _volumes.Lost,
-            Control = _control.Notes,
+            Attachments = await volumes.ReportAsync(),
+            Lost = volumes.Lost,
+            Control = control.Notes,
             ScheduleSpaceBytes =
                 disks.ToDictionary(disk => disk.Name, Snapshots.ScheduleSpaceOf, StringComparer.Ordinal),
         };
     }
 
-    public async Task MakeReplicaAsync(PeerReplicaRequest request, CancellationToken cancellationToken)
+    private async Task<Nothing> MakeReplicaAsync(
+        PeerReplicaRequest request, CancellationToken cancellationToken)
     {
         (VolumeRecord volume, ReplicaRecord replica) = await FindAsync(request.Name, cancellationToken);
         bool decides = volume.IsWanted(request.Name.Replica);
@@ -98,7 +90,7 @@ internal sealed class LocalAgent : INodeAgent
                 $"replace it: qublk volume replace-replica {volume.Name} {request.Name.Replica}");
         }
 
-        NodeDisk disk = _replicas.Disks.Find(replica.Disk) ??
+        NodeDisk disk = replicas.Disks.Find(replica.Disk) ??
             throw new CommandException(ExitCode.NotFound, $"disk {replica.Disk} was removed meanwhile");
         try
         {
@@ -106,8 +98,9 @@ internal sealed class LocalAgent : INodeAgent
             {
                 await using SavedImage? original = request.CloneOf is not { } snapshot ? null
                     : await Task.Run(() => Snapshots.OpenSoundAsync(snapshot, disk), cancellationToken);
-                await _replicas.MakeAsync(request, disk, original);
+                await replicas.MakeAsync(request, disk, original);
             });
+            return Nothing.Value;
         }
         catch (CommandException failure)
         {
@@ -115,27 +108,24 @@ internal sealed class LocalAgent : INodeAgent
             await Task.Run(() => disk.Check(isDoubted: true), cancellationToken);
             bool isDisk = disk.Health.Problem is not null;
             throw new CommandException(isDisk ? ExitCode.Failure : failure.Code,
-                $"node {_directory.Identity!.Name} cannot create replica {request.Name.Replica} of volume " +
+                $"node {directory.Identity!.Name} cannot create replica {request.Name.Replica} of volume " +
                 $"{volume.Name}: {failure.Message}") { Reason = failure.Reason };
         }
     }
 
-    public Task MakeRoomAsync(PeerSpaceRequest request, CancellationToken cancellationToken) =>
-        TellingAsync(() => _replicas.MakeRoomAsync(request));
-
-    public async Task<AttachmentReport> AttachAsync(
+    private async Task<AttachmentReport> AttachAsync(
         PeerAttachRequest request, CancellationToken cancellationToken)
     {
         AttachmentReport? report = null;
-        await TellingAsync(async () => report = await _volumes.AttachAsync(request, cancellationToken));
+        await TellingAsync(async () => report = await volumes.AttachAsync(request, cancellationToken));
         return report!;
     }
 
-    public async Task DetachAsync(PeerDetachRequest request, CancellationToken cancellationToken)
+    private async Task DetachAsync(PeerDetachRequest request)
     {
         try
         {
-            await TellingAsync(() => _volumes.DetachAsync(request));
+            await TellingAsync(() => volumes.DetachAsync(request));
         }
         catch (UblkException busy) when (busy.Error == UblkError.Busy)
         {
@@ -145,28 +135,28 @@ internal sealed class LocalAgent : INodeAgent
         }
     }
 
-    public Task ScrubAsync(PeerScrubRequest request, CancellationToken cancellationToken)
+    private Task ScrubAsync(PeerScrubRequest request)
     {
-        _volumes.Scrub(request);
+        volumes.Scrub(request);
         return Task.CompletedTask;
     }
 
-    public Task<PeerRenewResponse> RenewAsync(PeerRenewRequest request, CancellationToken cancellationToken)
+    private Task<PeerRenewResponse> RenewAsync(PeerRenewRequest request, CancellationToken cancellationToken)
     {
         if (request.Certificate is null)
         {
-            _newKey = NodeCredentials.MakeKey(new NodeId(_directory.Identity!.Node));
-            return Task.FromResult(new PeerRenewResponse(_newKey.Request) { Shown = _credentials.Key });
+            _newKey = NodeCredentials.MakeKey(new NodeId(directory.Identity!.Node));
+            return Task.FromResult(new PeerRenewResponse(_newKey.Request) { Shown = credentials.Key });
         }
 
         NewKey made = _newKey ?? throw new CommandException(
             ExitCode.Busy, "no key was made on this node", "begin again: qublk node rotate");
-        if (_credentials.ClockProblemOf(request.Certificate) is { } problem)
+        if (credentials.ClockProblemOf(request.Certificate) is { } problem)
         {
             throw new CommandException(ExitCode.Failure, $"the node keeps its key: {problem}");
         }
 
-        _credentials.Rotate(made, request.Certificate);
+        credentials.Rotate(made, request.Certificate);
         _newKey = null;
         return Task.FromResult(new PeerRenewResponse(null));
     }
@@ -174,10 +164,10 @@ internal sealed class LocalAgent : INodeAgent
     private async Task<(VolumeRecord Volume, ReplicaRecord Replica)> FindAsync(
         ReplicaName name, CancellationToken cancellationToken)
     {
-        ClusterState state = await _metadata.ReadAsync(cancellationToken);
+        ClusterState state = await metadata.ReadAsync(cancellationToken);
         VolumeRecord? volume = state.Volumes.FirstOrDefault(volume => volume.Id == name.Volume);
         return volume?.Replicas.FirstOrDefault(replica => replica.Id == name.Replica &&
-            replica.Node == _directory.Identity!.Node) is { } replica
+            replica.Node == directory.Identity!.Node) is { } replica
             ? (volume, replica)
             : throw new CommandException(ExitCode.NotFound, $"{name} does not belong to this node");
     }

@@ -33,21 +33,7 @@ internal static class PeerRoutes
 
     public const string Dismiss = "v1/metadata/dismiss";
 
-    public const string Report = "v1/node/report";
-
     public const string Heartbeat = "v1/node/heartbeat";
 
     public const string Addresses = "v1/node/addresses";
-
-    public const string Renew = "v1/node/renew";
-
-    public const string MakeReplica = "v1/replicas/make";
-
-    public const string MakeRoom = "v1/replicas/room";
-
-    public const string Attach = "v1/volumes/attach";
-
-    public const string Detach = "v1/volumes/detach";
-
-    public const string Scrub = "v1/volumes/scrub";
 }

@@ -150,7 +150,6 @@ internal sealed class PeerServer : IAsyncDisposable
     private Task RouteAsync(string path, HttpContext context)
     {
         CancellationToken aborted = context.RequestAborted;
-        INodeAgent agent = _services.Agent;
         ClusterMetadata metadata = _services.Metadata;
         return path switch
         {
@@ -172,10 +171,6 @@ internal sealed class PeerServer : IAsyncDisposable
                 context, PeerJson.Default.VoterList, list => metadata.InviteAsync(list.Voters, aborted)),
             PeerRoutes.Dismiss => ToldAsync(
                 context, PeerJson.Default.VoterList, _ => metadata.DismissAsync(aborted)),
-            PeerRoutes.Report => AnsweredAsync(
-                context, PeerJson.Default.NodeReport, async () => await agent.ReportAsync(
-                    aborted, await BodyOfAsync(context) is [_, ..] body
-                        ? RpcRoutes.Read(body, PeerJson.Default.ReportScope) : null)),
             PeerRoutes.Heartbeat => ToldAsync(context, PeerJson.Default.Heartbeat, beat =>
             {
                 _services.Control.Hear(beat);
@@ -187,21 +182,6 @@ internal sealed class PeerServer : IAsyncDisposable
                     _services.Addresses.Merge(heard);
                     return Task.FromResult(_services.Addresses.Contacts);
                 }),
-            PeerRoutes.Renew => AskedAsync(
-                context, PeerJson.Default.PeerRenewRequest, PeerJson.Default.PeerRenewResponse,
-                request => agent.RenewAsync(request, aborted)),
-            PeerRoutes.MakeReplica => ToldAsync(
-                context, PeerJson.Default.PeerReplicaRequest, request =>
-                    agent.MakeReplicaAsync(request, aborted)),
-            PeerRoutes.MakeRoom => ToldAsync(
-                context, PeerJson.Default.PeerSpaceRequest, request => agent.MakeRoomAsync(request, aborted)),
-            PeerRoutes.Attach => AskedAsync(
-                context, PeerJson.Default.PeerAttachRequest, PeerJson.Default.AttachmentReport,
-                request => agent.AttachAsync(request, aborted)),
-            PeerRoutes.Detach => ToldAsync(
-                context, PeerJson.Default.PeerDetachRequest, request => agent.DetachAsync(request, aborted)),
-            PeerRoutes.Scrub => ToldAsync(
-                context, PeerJson.Default.PeerScrubRequest, request => agent.ScrubAsync(request, aborted)),
             _ when _services.Rpcs.ReaderOf(path) is { } read => ReadAsync(read, context),
             _ => QuestionedAsync(path, context),
         };
@@ -322,8 +302,6 @@ internal sealed record PeerServices
     public required ClusterMetadata Metadata { get; init; }
 
     public required AddressBook Addresses { get; init; }
-
-    public required INodeAgent Agent { get; init; }
 
     public required SynchronizedController Control { get; init; }
 

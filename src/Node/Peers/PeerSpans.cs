@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using Microsoft.AspNetCore.Http;
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.Node.Peers;
 
@@ -12,7 +13,7 @@ internal static class PeerSpans
 {
     private static readonly string[] s_repeated =
     [
-        PeerRoutes.Heartbeat, PeerRoutes.Report, PeerRoutes.View, PeerRoutes.Barrier, PeerRoutes.Addresses,
+        PeerRoutes.Heartbeat, NodeRpcs.Report.Path, PeerRoutes.View, PeerRoutes.Barrier, PeerRoutes.Addresses,
         "v1/drill/look", "v1/drill/clock", "v1/load/", "v1/readings/",
     ];
 

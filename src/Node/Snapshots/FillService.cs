@@ -53,7 +53,7 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
                     "delete it and start anew");
             }
 
-            NodeVolumes volumes = _cluster.Node.Volumes;
+            NodeVolumes volumes = _cluster.Running.Volumes;
             _ = await volumes.AttachAsync(new PeerAttachRequest { Volume = volume }, cancellationToken);
             ServedVolume[] attached = volumes.All;
             foreach (var ended in _fillings.Where(pair => !attached.Contains(pair.Value.Volume)))
@@ -133,7 +133,7 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
 
         await SubmitAsync(filling.Volume, 0, default, s_flushLimit, cancellationToken);
         await _cluster.RecordSpanAsync(filling.Volume, record, cancellationToken);
-        await _cluster.Node.Volumes.DetachAsync(new PeerDetachRequest(volume, false));
+        await _cluster.Running.Volumes.DetachAsync(new PeerDetachRequest(volume, false));
         _ = _fillings.TryRemove(fill, out _);
         _ = await _cluster.ExecuteAsync(new EndFilling(volume, fill), CancellationToken.None);
         ObservedCluster now = await _cluster.ReadAsync(cancellationToken, QueryTimeout.Short);

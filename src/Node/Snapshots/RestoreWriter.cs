@@ -23,7 +23,7 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
     // ended, and two restores never write at once.
     private Task<double> ContinueAsync(VolumeName name, CancellationToken ended)
     {
-        ServedVolume served = cluster.Node.Volumes.Required(name.Name, name.Id);
+        ServedVolume served = cluster.Running.Volumes.Required(name.Name, name.Id);
         Attachment own = _attachments.GetOrCreateValue(served);
         return own.Turns.RunAsync(async () =>
         {
@@ -54,7 +54,8 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
         string? problem = null;
         try
         {
-            await using var snapshot = new ReplicatedImage(cluster.Node.Rpcs, cluster.Node.Services, source);
+            await using var snapshot =
+                new ReplicatedImage(cluster.Node.Rpcs, cluster.Running.Services, source);
             using var target = new RestoredVolume(
                 cluster, served, volume, state => state.VolumeWithId(volume.Id)?.Restore?.Id == id);
             VolumeRestore restore = own.Restore = new(snapshot, target);

@@ -279,8 +279,9 @@ internal sealed class SnapshotPlanner(
             ? own : await cluster.NextHolderAsync(volume, leaving: null);
         try
         {
-            _ = await cluster.AgentOf(node.Id)
-                .AttachAsync(new PeerAttachRequest { Volume = volume.Name }, CancellationToken.None);
+            _ = await cluster.AskAsync(
+                node.Id, NodeRpcs.Attach, new PeerAttachRequest { Volume = volume.Name },
+                CancellationToken.None);
         }
         catch (CommandException busy) when (busy.Code == ExitCode.Busy)
         {

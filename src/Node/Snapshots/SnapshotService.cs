@@ -249,8 +249,8 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             {
                 warnings[id] = $"the replicas of volume {volume.Name} differ, so reads may return wrong " +
                     $"data; repair them: qublk volume scrub {volume.Name}";
-                cluster.Node.Services.Tell(volume.Name, "replicas-differ", warnings[id]);
-                await cluster.Node.Services.ReportDamageAsync(volume, found, []);
+                cluster.Tell(volume.Name, "replicas-differ", warnings[id]);
+                await cluster.ReportDamageAsync(volume, found, []);
             }
         }
 

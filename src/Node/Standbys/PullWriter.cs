@@ -39,7 +39,7 @@ internal sealed class PullWriter(ClusterAccess cluster, TimeProvider time, Cance
 
     private async Task<PullProgress> ContinueAsync(PeerPullRequest request, CancellationToken ended)
     {
-        ServedVolume served = cluster.Node.Volumes.Required(request.Volume.Name, request.Volume.Id);
+        ServedVolume served = cluster.Running.Volumes.Required(request.Volume.Name, request.Volume.Id);
         Run? run;
         lock (_lock)
         {

@@ -24,9 +24,8 @@ internal sealed partial class StandbyLoop(
     private readonly Dictionary<string, Attempt> _attempts = new(StringComparer.Ordinal);
 
     /// <summary>Runs until it is cancelled.</summary>
-    public async Task RunAsync(Task started, CancellationToken ending)
+    public async Task RunAsync(CancellationToken ending)
     {
-        await started.WaitAsync(ending);
         while (!ending.IsCancellationRequested)
         {
             ClusterState state = _cluster.Metadata.State;
@@ -113,7 +112,7 @@ internal sealed partial class StandbyLoop(
         {
             if (ExitCodes.Of(failure) is null)
             {
-                Failed(_cluster.Node.Services.Log, failure);
+                Failed(_cluster.Log, failure);
             }
 
             await RecordAsync(standby, round?.Version ?? standby.Version, failure.Message, over)
@@ -146,7 +145,7 @@ internal sealed partial class StandbyLoop(
     {
         if (_cluster.Metadata.State.VolumeWithId(standby.Members[0].Volume) is { } volume)
         {
-            _cluster.Node.Services.Tell(volume.Name, kind, $"standby {volume.Name} {text}");
+            _cluster.Tell(volume.Name, kind, $"standby {volume.Name} {text}");
         }
     }
 

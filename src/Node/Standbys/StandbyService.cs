@@ -265,5 +265,5 @@ internal sealed class StandbyService(
     }
 
     private void Tell(string volume, string kind, string text) =>
-        _cluster.Node.Services.Tell(volume, kind, text);
+        _cluster.Tell(volume, kind, text);
 }

@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 
@@ -18,7 +19,7 @@ internal static class DamageReports
 
     /// <summary>Nothing is stored without a metadata leader, or beside a node of an older release.</summary>
     public static async Task ReportDamageAsync(
-        this VolumeServices host, VolumeRecord volume, IEnumerable<DamageRecord> found,
+        this IClusterMetadata metadata, ILogger log, VolumeRecord volume, IEnumerable<DamageRecord> found,
         IEnumerable<DamageRecord> cleared)
     {
         var report = new ReportDamage(volume.Id, [.. found.Except(volume.Damage ?? [])], [.. cleared]);
@@ -29,11 +30,11 @@ internal static class DamageReports
 
         try
         {
-            _ = await host.Metadata.ExecuteAsync(report, CancellationToken.None);
+            _ = await metadata.ExecuteAsync(report, CancellationToken.None);
         }
         catch (MetadataException failure)
         {
-            VolumeLog.Warned(host.Log, volume.Name, $"a check's result is not stored: {failure.Message}");
+            VolumeLog.Warned(log, volume.Name, $"a check's result is not stored: {failure.Message}");
         }
     }
 }

@@ -98,12 +98,13 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
 
         if (ended.Finding() is { } found)
         {
-            await host.ReportDamageAsync(now, [found], []);
+            await host.Metadata.ReportDamageAsync(host.Log, now, [found], []);
         }
         else if (isComplete && before.Wanted is null && now.Wanted is null)
         {
             IEnumerable<DamageRecord> outdated = (now.HasChecksums ? now : before).Damage ?? [];
-            await host.ReportDamageAsync(now, [], outdated.Where(one => one.Snapshot is null));
+            await host.Metadata.ReportDamageAsync(
+                host.Log, now, [], outdated.Where(one => one.Snapshot is null));
         }
     }
 

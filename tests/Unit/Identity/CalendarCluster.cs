@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Access;
 using Ublk.Node.Audit;
 using Ublk.Node.Hosting;
@@ -84,6 +85,11 @@ internal sealed class CalendarCluster : IAsyncDisposable
         }
     }
 
+    public static Task<NodeReport> ReportAsync(PeerHttp way, string name) =>
+        new PeerRpcClient(new RpcRoutes(), ownNumber: 0, _ => way, TimeProvider.System).AskAsync(
+            new NodeRecord { Id = 1, Name = name, Address = "", Keys = [], Version = 1 }, NodeRpcs.Report,
+            null, CancellationToken.None);
+
     /// <summary>Asserts that all running nodes reach each other over new connections.</summary>
     public async Task AllAnswerAsync()
     {
@@ -93,8 +99,7 @@ internal sealed class CalendarCluster : IAsyncDisposable
             using var peers = new PeerClients(asked.Runtime.Credentials, asked.Runtime.Addresses);
             foreach (CalendarNode other in there.Where(node => node != asked))
             {
-                NodeReport report = await new RemoteAgent(peers.To(other.Address), other.Name)
-                    .ReportAsync(CancellationToken.None);
+                NodeReport report = await ReportAsync(peers.To(other.Address), other.Name);
                 Assert.True(report.CertificateExpiresAt > Clock.GetUtcNow());
             }
         }
@@ -150,6 +155,8 @@ internal sealed class CalendarNode(string name, string ip, string root, OffsetCl
     public OffsetClock Clock => clock;
 
     public bool IsAtWork => _host?.Runtime is not null;
+
+    public RpcRoutes Rpcs => _host!.Context.Rpcs;
 
     public RunningNode Runtime => _host!.Required;
 

@@ -34,7 +34,7 @@ public sealed class ReadmissionTests : IAsyncLifetime
         X509Certificate2 ended = await OffForMonthsAsync();
         using var way = new PeerHttp(First.Address, Shown(ended), _ => new PeerIdentity(default, null));
         PeerHttpException refused = await Assert.ThrowsAsync<PeerHttpException>(
-            () => way.AskAsync(PeerRoutes.Report, null, CancellationToken.None));
+            () => way.AskAsync(NodeRpcs.Report.Path, null, CancellationToken.None));
         Assert.Contains("certificate of node b has expired on", refused.Message, StringComparison.Ordinal);
         refused = await Assert.ThrowsAsync<PeerHttpException>(
             () => way.AskAsync(PeerRoutes.View, null, CancellationToken.None));

@@ -45,14 +45,14 @@ public sealed class RotationTests
         await using CalendarCluster cluster = await CalendarCluster.OfAsync(2);
         CalendarNode first = cluster.Nodes[0], other = cluster.Nodes[1];
         NodeRecord record = first.Runtime.Metadata.State.Node(2)!;
-        INodeAgent agent = first.Runtime.Agents.Of(record);
-        string request =
-            (await agent.RenewAsync(new PeerRenewRequest(null), CancellationToken.None)).Request!;
+        Task<PeerRenewResponse> RenewAsync(string? issued) =>
+            first.Runtime.Rpcs.AskAsync(record, NodeRpcs.Renew, new(issued), CancellationToken.None);
+        string request = (await RenewAsync(null)).Request!;
         string[] keys = [record.Keys[0], ClusterAuthority.HashOfRequest(request)];
         _ = await first.Runtime.Metadata.ExecuteAsync(new ChangeNode(2, record.Version) { Keys = keys });
         string certificate = await first.Runtime.Certifier.CertifyAsync(
             new PeerCertifyRequest(2, request), CancellationToken.None);
-        _ = await agent.RenewAsync(new PeerRenewRequest(certificate), CancellationToken.None);
+        _ = await RenewAsync(certificate);
 
         other.Clock.Offset = TimeSpan.FromDays(-30);
         _ = await Assert.ThrowsAsync<CommandException>(
@@ -65,7 +65,7 @@ public sealed class RotationTests
         first.Clock.Offset = TimeSpan.FromDays(-100);
         other.Clock.Offset = TimeSpan.FromDays(100);
         CommandException refused = await Assert.ThrowsAsync<CommandException>(
-            () => new RemoteAgent(peers.To(first.Address), "a").ReportAsync(CancellationToken.None));
+            () => CalendarCluster.ReportAsync(peers.To(first.Address), "a"));
         Assert.Contains("by the clock of this node", refused.Message, StringComparison.Ordinal);
         first.Clock.Offset = other.Clock.Offset = TimeSpan.Zero;
 
@@ -91,7 +91,7 @@ public sealed class RotationTests
                 Credentials = new NodeCredentials(other.Directory, () => before, cluster.Clock),
                 Metadata = other.Metadata,
                 Addresses = other.Addresses,
-                Agent = other.Agent,
+                Rpcs = cluster.Nodes[1].Rpcs,
                 Control = other.Control,
                 Join = null!,
                 Logs = NullLoggerFactory.Instance,
@@ -101,11 +101,11 @@ public sealed class RotationTests
             cluster.Nodes[1].Address, rotated.Runtime.Credentials.Tls.Certificate(), _ => default);
 
         _ = await rotated.Operations.Nodes.RotateAsync(rotated.Name, CancellationToken.None);
-        _ = await new RemoteAgent(rotated.Runtime.Peers.To(behind), "b").ReportAsync(CancellationToken.None);
+        _ = await CalendarCluster.ReportAsync(rotated.Runtime.Peers.To(behind), "b");
 
         _ = await other.Metadata.ReadAsync(CancellationToken.None);
         CommandException refused = await Assert.ThrowsAsync<CommandException>(
-            () => new RemoteAgent(former, "b").ReportAsync(CancellationToken.None));
+            () => CalendarCluster.ReportAsync(former, "b"));
         Assert.Contains("or was revoked", refused.Message, StringComparison.Ordinal);
     }
 

@@ -6,7 +6,7 @@ using Ublk.ControlPlane.Metadata;
 namespace Ublk.Tests.Unit.Operations;
 
 /// <summary>Nodes that answer, freeze, or are unreachable, as a test chooses.</summary>
-internal sealed class ScriptedNodes : INodeAgents
+internal sealed class ScriptedNodes : IRpcClient
 {
     private readonly ConcurrentDictionary<string, TaskCompletionSource> _frozen =
         new(StringComparer.Ordinal);
@@ -48,46 +48,26 @@ internal sealed class ScriptedNodes : INodeAgents
         }
     }
 
-    public INodeAgent Of(NodeRecord node) => new Agent(this, node);
-
-    private sealed class Agent(ScriptedNodes nodes, NodeRecord node) : INodeAgent
+    public async Task<TResponse> AskAsync<TRequest, TResponse>(
+        NodeRecord node, Rpc<TRequest, TResponse> rpc, TRequest request, CancellationToken cancellationToken)
     {
-        public async Task<NodeReport> ReportAsync(
-            CancellationToken cancellationToken, ReportScope? only = null)
+        _ = _asked.AddOrUpdate(node.Name, 1, (_, count) => count + 1);
+        if (_frozen.TryGetValue(node.Name, out TaskCompletionSource? frozen))
         {
-            _ = nodes._asked.AddOrUpdate(node.Name, 1, (_, count) => count + 1);
-            if (nodes._frozen.TryGetValue(node.Name, out TaskCompletionSource? frozen))
-            {
-                await frozen.Task;
-            }
-
-            return nodes._problems.TryGetValue(node.Name, out string? problem)
-                ? throw new CommandException(ExitCode.TimedOut, problem)
-                : new NodeReport
-                {
-                    Node = node.Id, Version = "0.1.0", FreeBytes = 1, TotalBytes = 2,
-                    CertificateExpiresAt = DateTimeOffset.MaxValue, Orphans = [], Replicas = [],
-                    Attachments = [],
-                };
+            await frozen.Task;
         }
 
-        public Task MakeReplicaAsync(PeerReplicaRequest order, CancellationToken cancellationToken) =>
-            Refused();
-
-        public Task MakeRoomAsync(PeerSpaceRequest order, CancellationToken cancellationToken) => Refused();
-
-        public Task<AttachmentReport> AttachAsync(
-            PeerAttachRequest order, CancellationToken cancellationToken) =>
-            throw new NotSupportedException();
-
-        public Task DetachAsync(PeerDetachRequest order, CancellationToken cancellationToken) => Refused();
-
-        public Task ScrubAsync(PeerScrubRequest order, CancellationToken cancellationToken) => Refused();
-
-        public Task<PeerRenewResponse> RenewAsync(
-            PeerRenewRequest order, CancellationToken cancellationToken) =>
-            throw new NotSupportedException();
-
-        private static Task Refused() => throw new NotSupportedException();
+        return _problems.TryGetValue(node.Name, out string? problem)
+            ? throw new CommandException(ExitCode.TimedOut, problem)
+            : (TResponse)(object)new NodeReport
+            {
+                Node = node.Id, Version = "0.1.0", FreeBytes = 1, TotalBytes = 2,
+                CertificateExpiresAt = DateTimeOffset.MaxValue, Orphans = [], Replicas = [],
+                Attachments = [],
+            };
     }
+
+    public Task ReadAsync(
+        NodeRecord node, string path, string source, long offsetBytes, Memory<byte> buffer,
+        CancellationToken cancellationToken) => throw new NotSupportedException();
 }

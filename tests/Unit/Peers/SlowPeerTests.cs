@@ -70,8 +70,8 @@ public sealed class SlowPeerTests
         List<(Task Asked, Request Request)> open = [];
         while (open.Count < count)
         {
-            Task asked = peers.To(peer.Address).AskAsync(PeerRoutes.Report, null, CancellationToken.None);
-            open.Add((asked, await peer.NextAsync(PeerRoutes.Report)));
+            Task asked = peers.To(peer.Address).AskAsync(NodeRpcs.Report.Path, null, CancellationToken.None);
+            open.Add((asked, await peer.NextAsync(NodeRpcs.Report.Path)));
         }
 
         foreach ((Task asked, Request request) in open)

@@ -143,6 +143,10 @@ public sealed class SnapshotCoordinatorTests
 
         public List<StreamPoint> Confirmed { get; } = [];
 
+        public Task ReadAsync(
+            NodeRecord node, string path, string source, long offsetBytes, Memory<byte> buffer,
+            CancellationToken cancellationToken) => throw new NotSupportedException();
+
         public string? Failing { get; set; }
 
         public int LateCuts { get; set; }

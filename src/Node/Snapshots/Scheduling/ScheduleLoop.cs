@@ -16,10 +16,9 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
     /// <param name="socket">The daemon's admin socket.</param>
     /// <param name="ending">Stops the work, and ends the child processes.</param>
     public static async Task RunAsync(
-        NodeLifecycle host, SnapshotService snapshots, string socket, TimeProvider time,
+        IClusterHost host, SnapshotService snapshots, string socket, TimeProvider time,
         CancellationToken ending)
     {
-        await host.Started.WaitAsync(ending);
         RunningNode node = host.Required;
         void Publish(ControlNote note) => node.Services.Tell(note.Subject, note.Kind, note.Text);
 

@@ -3,7 +3,6 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
-using Ublk.Node.Peers;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Snapshots;
@@ -18,7 +17,7 @@ internal sealed class NoRoomException(string message, long availableBytes) : IOE
 }
 
 /// <summary>Gives a replica of this node a copy of a snapshot, from the other copies.</summary>
-internal sealed class CopyMaker(SnapshotStore store, PeerRpcClient nodes, VolumeServices host)
+internal sealed class CopyMaker(SnapshotStore store, IRpcClient nodes, VolumeServices host)
 {
     // The disk is looked at once for this much.
     private const long LookBytes = 2 << 20;

@@ -4,7 +4,6 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
-using Ublk.Node.Peers;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Snapshots;
 
@@ -12,7 +11,7 @@ namespace Ublk.Node.Snapshots.Storage;
 
 /// <summary>Does the steps of <see cref="CopyUpkeep"/>: for each volume one at a time.</summary>
 internal sealed class CopyReconciler(
-    SnapshotStore store, PeerRpcClient nodes, VolumeServices host, LevelQuery levels)
+    SnapshotStore store, IRpcClient nodes, VolumeServices host, LevelQuery levels)
 {
     // A job waits for a copy until it has failed so often.
     private const int PatientFailures = 3;

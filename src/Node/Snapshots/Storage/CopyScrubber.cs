@@ -1,13 +1,12 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
-using Ublk.Node.Peers;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Snapshots;
 
 namespace Ublk.Node.Snapshots.Storage;
 
 /// <summary>Verifies this node's copies of a volume's snapshots, and repairs them from the others.</summary>
-internal sealed class CopyScrubber(SnapshotStore store, PeerRpcClient nodes, VolumeServices host)
+internal sealed class CopyScrubber(SnapshotStore store, IRpcClient nodes, VolumeServices host)
 {
     private static readonly TimeSpan s_answerLimit = TimeSpan.FromSeconds(2);
 

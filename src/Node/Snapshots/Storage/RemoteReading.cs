@@ -1,12 +1,11 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Node.Peers;
 using Ublk.Replication.Snapshots;
 
 namespace Ublk.Node.Snapshots.Storage;
 
 /// <summary>A cut, or one copy of a snapshot, on any node. Each use renews its lease.</summary>
-internal sealed class RemoteReading(PeerRpcClient nodes, NodeRecord node, HoldFacts hold) : IFrozenImage
+internal sealed class RemoteReading(IRpcClient nodes, NodeRecord node, HoldFacts hold) : IFrozenImage
 {
     public long SizeBytes => hold.SizeBytes;
 

@@ -1,5 +1,5 @@
 using Ublk.Common;
-using Ublk.Node.Peers;
+using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Snapshots;
 
@@ -8,7 +8,7 @@ namespace Ublk.Node.Snapshots.Storage;
 /// <summary>
 /// A copy on this node that takes its damaged blocks from the other copies, and stores them.
 /// </summary>
-internal sealed class RepairingImage(KeptCopy copy, SavedImage own, PeerRpcClient nodes, VolumeServices host)
+internal sealed class RepairingImage(KeptCopy copy, SavedImage own, IRpcClient nodes, VolumeServices host)
     : IFrozenImage
 {
     private int _repairs;

@@ -1,7 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Node.Peers;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Snapshots;
 
@@ -15,7 +14,7 @@ namespace Ublk.Node.Snapshots.Storage;
 internal sealed class ReplicatedImage : IFrozenImage
 {
     private readonly Lock _lock = new();
-    private readonly PeerRpcClient _nodes;
+    private readonly IRpcClient _nodes;
     private readonly SnapshotKey _key;
     private readonly SnapshotRecord _snapshot;
 
@@ -24,7 +23,7 @@ internal sealed class ReplicatedImage : IFrozenImage
 
     /// <param name="except">The replica whose copy is not used; null for none.</param>
     /// <exception cref="CommandException">The snapshot was deleted.</exception>
-    public ReplicatedImage(PeerRpcClient nodes, VolumeServices host, SnapshotKey key, uint? except = null)
+    public ReplicatedImage(IRpcClient nodes, VolumeServices host, SnapshotKey key, uint? except = null)
     {
         ClusterState state = host.Metadata.State;
         (_nodes, _key) = (nodes, key);

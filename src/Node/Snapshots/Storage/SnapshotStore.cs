@@ -3,7 +3,6 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
-using Ublk.Node.Peers;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Snapshots;
 
@@ -12,7 +11,7 @@ namespace Ublk.Node.Snapshots.Storage;
 /// <summary>The copies of snapshots that this node keeps. Any thread.</summary>
 /// <param name="room">How much of each disk they may take.</param>
 internal sealed partial class SnapshotStore(
-    VolumeServices host, SnapshotRoom room, PeerRpcClient nodes, LevelQuery levels) : ILocalSnapshots
+    VolumeServices host, SnapshotRoom room, IRpcClient nodes, LevelQuery levels) : ILocalSnapshots
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<string, KeptCopy> _kept = new(StringComparer.Ordinal);

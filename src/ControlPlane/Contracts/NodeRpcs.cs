@@ -1,0 +1,35 @@
+namespace Ublk.ControlPlane.Contracts;
+
+/// <summary>What a node does for the cluster. A call that is refused has changed nothing.</summary>
+internal static class NodeRpcs
+{
+    // For calls that wait for a disk or a lease.
+    private static readonly TimeSpan s_long = TimeSpan.FromSeconds(90);
+    private static readonly PeerJson s_json = PeerJson.Default;
+
+    /// <summary>Tells everything if there is no scope. An older release always does.</summary>
+    public static Rpc<ReportScope?, NodeReport> Report { get; } =
+        new("v1/node/report", s_json.ReportScope!, s_json.NodeReport) { IsRequestOptional = true };
+
+    /// <summary>Creates and serves a replica; does nothing if a matching one exists.</summary>
+    public static Rpc<PeerReplicaRequest, Nothing> MakeReplica { get; } =
+        new("v1/replicas/make", s_json.PeerReplicaRequest, s_json.Nothing) { Limit = s_long };
+
+    public static Rpc<PeerSpaceRequest, Nothing> MakeSpace { get; } =
+        new("v1/replicas/room", s_json.PeerSpaceRequest, s_json.Nothing) { Limit = s_long };
+
+    /// <summary>Answers when the volume is served.</summary>
+    public static Rpc<PeerAttachRequest, AttachmentReport> Attach { get; } =
+        new("v1/volumes/attach", s_json.PeerAttachRequest, s_json.AttachmentReport) { Limit = s_long };
+
+    /// <summary>Does nothing if the volume is not attached to that node.</summary>
+    public static Rpc<PeerDetachRequest, Nothing> Detach { get; } =
+        new("v1/volumes/detach", s_json.PeerDetachRequest, s_json.Nothing) { Limit = s_long };
+
+    /// <summary>Answers when the scrub has begun.</summary>
+    public static Rpc<PeerScrubRequest, Nothing> Scrub { get; } =
+        new("v1/volumes/scrub", s_json.PeerScrubRequest, s_json.Nothing) { Limit = s_long };
+
+    public static Rpc<PeerRenewRequest, PeerRenewResponse> Renew { get; } =
+        new("v1/node/renew", s_json.PeerRenewRequest, s_json.PeerRenewResponse);
+}

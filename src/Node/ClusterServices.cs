@@ -1,0 +1,55 @@
+using Ublk.ControlPlane.Contracts;
+using Ublk.Node.Admin;
+using Ublk.Node.Damage;
+using Ublk.Node.Hosting;
+using Ublk.Node.Operations;
+using Ublk.Node.Snapshots;
+using Ublk.Node.Snapshots.Scheduling;
+using Ublk.Node.Standbys;
+
+namespace Ublk.Node;
+
+/// <summary>The services and loops that change the cluster, for the daemon and the simulator alike.</summary>
+internal sealed class ClusterServices
+{
+    private readonly IClusterHost _host;
+    private readonly SnapshotService _snapshots;
+    private readonly CancellationToken _ending;
+
+    public ClusterServices(IClusterHost host, AdminRoutes routes, CancellationToken ending)
+    {
+        (_host, _ending) = (host, ending);
+        (RpcRoutes rpcs, TimeProvider time) = (host.Context.Rpcs, host.Context.Time);
+        Operations = new ClusterOperations(host, host.Context.Events, time);
+        ClusterAccess cluster = Operations.Cluster;
+        _snapshots = new SnapshotService(cluster, time);
+        Operations.Map(routes);
+        _snapshots.Map(routes);
+        new RollbackService(Operations, _snapshots, time).Map(routes);
+        new ScheduleService(cluster, time).Map(routes);
+        new FillService(Operations, time).Map(routes);
+        new StandbyService(Operations, _snapshots, time).Map(routes);
+        new SourceService(cluster, _snapshots).Map(routes);
+        new RestoreWriter(cluster, time, ending).Map(rpcs);
+        new PullWriter(cluster, time, ending).Map(rpcs);
+        rpcs.Map(PeerRemovalRequest.Rpc, new ReplicaRemover(cluster).RemoveAsync);
+    }
+
+    public ClusterOperations Operations { get; }
+
+    /// <summary>Runs all loops from the node's start. The heartbeats end last.</summary>
+    public async Task RunAsync()
+    {
+        await _host.Started.WaitAsync(_ending);
+        (NodeContext context, TimeProvider time) = (_host.Context, _host.Context.Time);
+        Task WatchAsync(string name, Task loop) => context.WatchAsync(name, loop, _ending);
+        await using var control = new ControlLoop(Operations, context);
+        await Task.WhenAll(
+            Operations.RunAsync(_host.Settings.OrphanLife, context, _ending),
+            WatchAsync("damage watch", new DamageWatch(Operations.Cluster, time).RunAsync(_ending)),
+            WatchAsync("standby loop", new StandbyLoop(Operations, _snapshots, time).RunAsync(_ending)),
+            WatchAsync(
+                "scheduler",
+                ScheduleLoop.RunAsync(_host, _snapshots, _host.Settings.AdminSocket, time, _ending)));
+    }
+}

@@ -1,0 +1,159 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Disks;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Store;
+using Ublk.Uring;
+
+namespace Ublk.Node.Hosting;
+
+internal sealed class NodeStorage(RunningNode node) : INodeStorage
+{
+    // An empty file beside an image. Its date says since when the image is an orphan.
+    private const string Mark = ".orphan";
+
+    private const UnixFileMode Private =
+        UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
+
+    public string DataDirectory => node.Directory.Root.TrimEnd('/');
+
+    public IEnumerable<(string Volume, ScrubState? State)> Scrubs =>
+        node.Volumes.All.Select(served => (served.Id, served.Scrubber.State));
+
+    public IEnumerable<(SnapshotKey Key, uint Replica, bool IsDamaged)> Copies =>
+        node.Snapshots.Copies.Select(copy => (copy.Key, copy.Record.Replica.Replica, copy.IsDamaged));
+
+    private NodeReplicas Replicas => node.Services.Replicas;
+
+    private NodeDisks Own => Replicas.Disks;
+
+    public Task<Dictionary<ReplicaName, string>> DamageAsync() => Replicas.DamageAsync();
+
+    public bool IsReadable(string disk) => Own.Find(disk) is { IsReadable: true };
+
+    public Task<DiskRecord> PrepareDiskAsync(DiskRecord disk, bool isNew) =>
+        Task.Run(() => isNew ? Prepared(disk) : Present(disk));
+
+    public Task CheckDiskAsync(string disk) => Task.Run(() => Own.Find(disk)?.Check(isDoubted: false));
+
+    public IEnumerable<string> OlderThan(TimeSpan life, IReadOnlyList<string> orphans)
+    {
+        string[] folders = [.. Own.All
+            .Where(disk => disk.Health.State is DiskState.Ok or DiskState.Full).Select(disk => disk.Folder)];
+        foreach (string stale in folders.SelectMany(folder => Directory.GetFiles(folder, $"*.img{Mark}"))
+            .Except(orphans.Select(image => image + Mark), StringComparer.Ordinal))
+        {
+            File.Delete(stale);
+        }
+
+        DateTime now = node.Services.Time.GetUtcNow().UtcDateTime;
+        foreach (string image in orphans.Where(
+            image => folders.Contains(Path.GetDirectoryName(image), StringComparer.Ordinal)))
+        {
+            if (!File.Exists(image + Mark))
+            {
+                File.WriteAllBytes(image + Mark, []);
+            }
+            else if (now - File.GetLastWriteTimeUtc(image + Mark) >= life)
+            {
+                yield return image;
+            }
+        }
+    }
+
+    public ReplicaFilesFound? FilesOf(ReplicaName name) =>
+        Replicas.DiskOf(name).IsReadable ? FilesAt(Replicas.ImageOf(name)) : null;
+
+    public async Task<string?> RemoveAsync(
+        ReplicaName name, Func<ReplicaFilesFound, string?> reasonToKeep, bool sparesManual)
+    {
+        NodeDisk disk = Replicas.DiskOf(name);
+        if (disk.IsReadable && Replicas.Find(name) is null && !File.Exists(Replicas.ImageOf(name)))
+        {
+            // Files that are not found may lie on a disk that cannot be read.
+            disk = Own.All.FirstOrDefault(one => !one.IsReadable) ?? disk;
+        }
+
+        if (!disk.IsReadable)
+        {
+            string reason = $"its disk cannot be used ({disk.Health.Problem})";
+            Task<string> closed = Replicas.CloseAsync(name, disk, _ => Task.FromResult(reason));
+            return disk.IsHung ? reason : await closed;
+        }
+
+        return await Replicas.CloseAsync(name, disk, image => Task.Run(async () =>
+        {
+            if (File.Exists(image) && reasonToKeep(FilesAt(image)) is { } reason)
+            {
+                return reason;
+            }
+
+            if (await node.Snapshots.RemoveAllAsync(name, image, sparesManual) is [_, ..] kept)
+            {
+                return $"the replica has snapshots that have too few other copies: {string.Join(", ", kept)}";
+            }
+
+            ReplicaFormat.Remove(image);
+            File.Delete(image + NodeReplicas.ForgottenMark);
+            return null;
+        }));
+    }
+
+    private static ReplicaFilesFound FilesAt(string image) =>
+        new(ReplicaStore.TryReadSuperblock(image)?.Identity.Incarnation.Value.ToString("x32"))
+        {
+            WereForgotten = File.Exists(image + NodeReplicas.ForgottenMark),
+        };
+
+    private static CommandException Refusal(string why, string? advice = null) =>
+        new(ExitCode.Busy, $"nothing was changed: {why}", advice);
+
+    // A new filesystem in its place is another disk. As this one, it would pass for sound, and nothing would
+    // rebuild its replicas.
+    private DiskRecord Present(DiskRecord disk) => Directory.Exists(Own.FolderOf(disk)) ? disk
+        : throw Refusal(
+            $"disk {disk.Name} is not mounted at {disk.Path}. Mount it; or, if a new disk has taken its " +
+            "place, add that under another --name");
+
+    private DiskRecord Prepared(DiskRecord disk)
+    {
+        (string path, string folder) = (disk.Path!, Own.FolderOf(disk));
+        string device = (Directory.Exists(path) ? PathStatus.DeviceOf(path) : null) ??
+            throw new CommandException(ExitCode.NotFound, $"there is no directory {path}");
+
+        // Its room would be promised twice; and it is most likely a mount point without its disk.
+        string[] taken =
+        [
+            .. Own.All.Where(one => one.IsReadable).Select(one => one.Folder),
+            node.Directory.Root, "/",
+        ];
+        if (Array.Find(taken, other => PathStatus.DeviceOf(other) == device) is { } shared)
+        {
+            throw Refusal(
+                $"{path} is on the same filesystem as {shared}", "mount a disk of its own there first");
+        }
+
+        if (Array.Find(
+            Directory.GetDirectories(path, NodeDisks.FolderPrefix + "*"),
+            other => other != folder && Directory.EnumerateFiles(other, "*.img").Any()) is { } foreign)
+        {
+            if (Own.All.FirstOrDefault(one => Path.GetFileName(one.Folder) == Path.GetFileName(foreign))
+                is { } moved)
+            {
+                throw Refusal(
+                    $"{path} is disk {moved.Name} of this node",
+                    $"mount it at {Path.GetDirectoryName(moved.Folder)}");
+            }
+
+            throw Refusal(
+                $"{foreign} holds replicas of another node or disk, which may be the last copies",
+                "add another disk, or move that folder away");
+        }
+
+        IReadOnlyList<CheckReport> checks = DiskProbe.Run(path, node.Services.Time);
+        _ = Directory.CreateDirectory(folder, Private);
+        DurableFile.SyncDirectory(path);
+        return disk with { Findings = DiskProbe.Summary(checks) };
+    }
+}
