@@ -48,8 +48,6 @@ internal sealed class ClusterServices
             Operations.RunAsync(_host.Settings.OrphanLife, context, _ending),
             WatchAsync("damage watch", new DamageWatch(Operations.Cluster, time).RunAsync(_ending)),
             WatchAsync("standby loop", new StandbyLoop(Operations, _snapshots, time).RunAsync(_ending)),
-            WatchAsync(
-                "scheduler",
-                ScheduleLoop.RunAsync(_host, _snapshots, _host.Settings.AdminSocket, time, _ending)));
+            WatchAsync("scheduler", ScheduleLoop.RunSnapshotsAsync(Operations.Cluster, _snapshots, _ending)));
     }
 }

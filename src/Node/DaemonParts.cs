@@ -61,6 +61,8 @@ internal sealed class DaemonParts(
         await host.StartAsync();
         Task upkeep = Task.WhenAll(
             cluster.RunAsync(),
+            context.WatchAsync(
+                "backup scheduler", ScheduleLoop.RunBackupsAsync(host, time, ending.Token), ending.Token),
             context.WatchAsync("load history", load.RunAsync(ending.Token), ending.Token));
         _ = drills.ResumeAsync(host.Started);
         return new DaemonParts(host, audit, admin, remote, monitoring, upkeep, ending);

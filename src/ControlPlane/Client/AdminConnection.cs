@@ -128,10 +128,10 @@ internal sealed class AdminConnection : IDisposable
         throw Lost("it closed the event stream");
     }
 
-    private static HttpClient ClientOf(
+    private HttpClient ClientOf(
         TimeSpan connectionLife,
         Func<SocketsHttpConnectionContext, CancellationToken, ValueTask<Stream>> connect) =>
-        new(new SocketsHttpHandler
+        new(_link.Handler ?? new SocketsHttpHandler
         {
             UseProxy = false,
             UseCookies = false,

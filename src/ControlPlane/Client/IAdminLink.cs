@@ -8,6 +8,9 @@ internal interface IAdminLink : IDisposable
     /// <summary>Where the last connection went, for messages.</summary>
     string Place { get; }
 
+    /// <summary>Takes whole requests, if the link has no connections.</summary>
+    HttpMessageHandler? Handler => null;
+
     /// <summary>Opens a connection, and sends no request on it.</summary>
     /// <exception cref="CommandException">No daemon can be reached.</exception>
     ValueTask<Stream> ConnectAsync(CancellationToken cancellationToken);

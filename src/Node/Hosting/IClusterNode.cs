@@ -3,6 +3,8 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Standbys;
+using Ublk.Node.Volumes;
 
 namespace Ublk.Node.Hosting;
 
@@ -21,6 +23,8 @@ internal interface IClusterHost
     RunningNode Required { get; }
 
     Task BeginAsync(NodeRequest request, CancellationToken cancellationToken);
+
+    SourceCluster Connect(string access) => SourceCluster.Of(access, Context.Time);
 }
 
 /// <summary>What the cluster's services need of a <see cref="RunningNode"/>.</summary>
@@ -42,6 +46,9 @@ internal interface IClusterNode
 
     /// <summary>The progress of jobs that goes into the node's report.</summary>
     ConcurrentDictionary<ulong, JobProgressReport> Jobs { get; }
+
+    /// <inheritdoc cref="NodeVolumes.Required"/>
+    IServedVolume Served(string volume, string id);
 
     Task<IReadOnlyList<HeldVolume>> HeldAsync();
 

@@ -138,6 +138,8 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
     };
 
     /// <summary>The volumes attached to this node, for heartbeats.</summary>
+    public IServedVolume Served(string volume, string id) => Volumes.Required(volume, id);
+
     public Task<IReadOnlyList<HeldVolume>> HeldAsync() => _volumes.HeldAsync();
 
     public async Task TellAsync(string voter, Heartbeat beat)

@@ -22,6 +22,8 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
 
     public TimeSpan StatusTimeout => host.Settings.StatusTimeout;
 
+    public IClusterHost Host => host;
+
     public IClusterNode Node => host.Node;
 
     /// <inheritdoc cref="IClusterHost.Required"/>

@@ -53,17 +53,17 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
                     "delete it and start anew");
             }
 
-            NodeVolumes volumes = _cluster.Running.Volumes;
-            _ = await volumes.AttachAsync(new PeerAttachRequest { Volume = volume }, cancellationToken);
-            ServedVolume[] attached = volumes.All;
-            foreach (var ended in _fillings.Where(pair => !attached.Contains(pair.Value.Volume)))
+            _ = await _cluster.AskAsync(
+                _cluster.Node.Identity.Node, NodeRpcs.Attach, new() { Volume = volume }, cancellationToken);
+            foreach (var ended in _fillings.Where(
+                pair => _cluster.Metadata.State.VolumeWithId(pair.Key)?.Attachment is null))
             {
                 _ = _fillings.TryRemove(ended);
             }
 
             var view = new FillView(
                 record.Id, _cluster.Node.Identity.Name, record.Configuration.SizeBytes, record.BlockBytes);
-            ServedVolume served = Array.Find(attached, one => one.Id == record.Id) ?? throw NotHere(volume);
+            IServedVolume served = _cluster.Node.Served(volume, record.Id);
             _fillings[record.Id] = new Filling(served, view, new SpaceGrants(_cluster, served, record));
             return view;
         });
@@ -133,7 +133,8 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
 
         await SubmitAsync(filling.Volume, 0, default, s_flushLimit, cancellationToken);
         await _cluster.RecordSpanAsync(filling.Volume, record, cancellationToken);
-        await _cluster.Running.Volumes.DetachAsync(new PeerDetachRequest(volume, false));
+        _ = await _cluster.AskAsync(
+            _cluster.Node.Identity.Node, NodeRpcs.Detach, new(volume, false), CancellationToken.None);
         _ = _fillings.TryRemove(fill, out _);
         _ = await _cluster.ExecuteAsync(new EndFilling(volume, fill), CancellationToken.None);
         ObservedCluster now = await _cluster.ReadAsync(cancellationToken, QueryTimeout.Short);
@@ -148,7 +149,7 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
 
     // The failure names its cause, because the volume is going to be deleted before anybody can ask.
     private async Task SubmitAsync(
-        ServedVolume volume, long offsetBytes, ReadOnlyMemory<byte> bytes, TimeSpan limit,
+        IServedVolume volume, long offsetBytes, ReadOnlyMemory<byte> bytes, TimeSpan limit,
         CancellationToken cancellationToken)
     {
         BlockStatus status = await volume.SubmitAsync(
@@ -188,14 +189,14 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         $"node {_cluster.Node.Identity.Name} is not filling volume {volume}: its daemon has restarted, or " +
         "the filling was begun elsewhere or has ended");
 
-    private sealed class Filling(ServedVolume volume, FillView view, SpaceGrants space)
+    private sealed class Filling(IServedVolume volume, FillView view, SpaceGrants space)
     {
         private readonly Lock _lock = new();
         private int _writes;
         private Exception? _failure;
         private bool _isClosed;
 
-        public ServedVolume Volume => volume;
+        public IServedVolume Volume => volume;
 
         public FillView View => view;
 

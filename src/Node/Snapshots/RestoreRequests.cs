@@ -38,11 +38,11 @@ internal static class RestoreRequests
 
     /// <summary>Remembers where the writes have ended, because only a quorum is sure to have them.</summary>
     public static async Task RecordSpanAsync(
-        this ClusterAccess cluster, ServedVolume served, VolumeRecord volume, CancellationToken ended)
+        this ClusterAccess cluster, IServedVolume served, VolumeRecord volume, CancellationToken ended)
     {
         if (await cluster.Node.Levels.AllKnowAsync(ClusterRules.SafeguardsLevel, ended))
         {
-            StreamPoint end = await served.Writer.PositionAsync(holds: false);
+            StreamPoint end = await served.PositionAsync(holds: false);
             _ = await cluster.ExecuteAsync(
                 new RecordRestore(volume.Id, new(end.Epoch, end.Sequence, volume.Restore, volume.Filling)),
                 ended);

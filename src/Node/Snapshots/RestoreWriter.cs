@@ -15,7 +15,7 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
 {
     private static readonly TimeSpan s_answerLimit = TimeSpan.FromMilliseconds(500);
 
-    private readonly ConditionalWeakTable<ServedVolume, Attachment> _attachments = [];
+    private readonly ConditionalWeakTable<IServedVolume, Attachment> _attachments = [];
 
     public void Map(RpcRoutes routes) => routes.Map(SnapshotRpcs.Restore, ContinueAsync);
 
@@ -23,7 +23,7 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
     // ended, and two restores never write at once.
     private Task<double> ContinueAsync(VolumeName name, CancellationToken ended)
     {
-        ServedVolume served = cluster.Running.Volumes.Required(name.Name, name.Id);
+        IServedVolume served = cluster.Node.Served(name.Name, name.Id);
         Attachment own = _attachments.GetOrCreateValue(served);
         return own.Turns.RunAsync(async () =>
         {
@@ -48,14 +48,14 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
         });
     }
 
-    private async Task RunAsync(ServedVolume served, VolumeRecord volume, Attachment own)
+    private async Task RunAsync(IServedVolume served, VolumeRecord volume, Attachment own)
     {
         (string id, SnapshotKey source, _) = volume.Restore!;
         string? problem = null;
         try
         {
-            await using var snapshot =
-                new ReplicatedImage(cluster.Node.Rpcs, cluster.Running.Services, source);
+            await using var snapshot = new ReplicatedImage(
+                cluster.Node.Rpcs, cluster.Metadata.State, cluster.Node.Identity.Node, source, except: null);
             using var target = new RestoredVolume(
                 cluster, served, volume, state => state.VolumeWithId(volume.Id)?.Restore?.Id == id);
             VolumeRestore restore = own.Restore = new(snapshot, target);

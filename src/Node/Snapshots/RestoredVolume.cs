@@ -18,7 +18,7 @@ namespace Ublk.Node.Snapshots;
 /// </summary>
 /// <param name="isWanted">Asked before each request.</param>
 internal sealed class RestoredVolume(
-    ClusterAccess cluster, ServedVolume served, VolumeRecord volume, Func<ClusterState, bool> isWanted)
+    ClusterAccess cluster, IServedVolume served, VolumeRecord volume, Func<ClusterState, bool> isWanted)
     : IRestoredVolume, IDisposable
 {
     // Far below what a volume takes at once.
@@ -43,7 +43,7 @@ internal sealed class RestoredVolume(
     public async Task<T[]> AskPresentAsync<T>(Func<IFrozenImage, Task<T>> ask, CancellationToken ended)
     {
         IReadOnlyList<PlaceReport> places = (await served.ReportAsync()).Places;
-        StreamPoint point = await served.Writer.PositionAsync(holds: false);
+        StreamPoint point = await served.PositionAsync(holds: false);
         Task<T>[] asked = [.. volume.Replicas
             .Where(
                 replica => places.Any(one => one.Place == replica.Place && one.Stage == ReplicaStage.InSync))

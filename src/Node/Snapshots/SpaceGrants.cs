@@ -10,7 +10,7 @@ namespace Ublk.Node.Snapshots;
 /// Admits the daemon's own writes to a volume while they go on, because others may take the space that was
 /// free at their beginning.
 /// </summary>
-internal sealed class SpaceGrants(ClusterAccess cluster, ServedVolume served, VolumeRecord volume)
+internal sealed class SpaceGrants(ClusterAccess cluster, IServedVolume served, VolumeRecord volume)
 {
     private readonly SerialQueue _turns = new();
     private readonly List<Task> _writes = [];

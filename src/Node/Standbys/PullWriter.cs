@@ -25,7 +25,7 @@ internal sealed class PullWriter(ClusterAccess cluster, TimeProvider time, Cance
 {
     private static readonly TimeSpan s_answerLimit = TimeSpan.FromSeconds(1);
 
-    private readonly ConditionalWeakTable<ServedVolume, Run> _runs = [];
+    private readonly ConditionalWeakTable<IServedVolume, Run> _runs = [];
     private readonly Lock _lock = new();
 
     /// <summary>Begins a pull, or waits a little for it.</summary>
@@ -39,7 +39,7 @@ internal sealed class PullWriter(ClusterAccess cluster, TimeProvider time, Cance
 
     private async Task<PullProgress> ContinueAsync(PeerPullRequest request, CancellationToken ended)
     {
-        ServedVolume served = cluster.Running.Volumes.Required(request.Volume.Name, request.Volume.Id);
+        IServedVolume served = cluster.Node.Served(request.Volume.Name, request.Volume.Id);
         Run? run;
         lock (_lock)
         {
@@ -59,7 +59,7 @@ internal sealed class PullWriter(ClusterAccess cluster, TimeProvider time, Cance
     private static CommandException Replaced() => new(ExitCode.Busy, "the standby has changed meanwhile");
 
     // A dead link must not keep a promotion waiting, so the end of the round ends all requests.
-    private async Task<PullResult> RunAsync(ServedVolume served, PeerPullRequest request)
+    private async Task<PullResult> RunAsync(IServedVolume served, PeerPullRequest request)
     {
         ClusterState state = await cluster.Metadata.ReadAsync(ending);
         using var over = CancellationTokenSource.CreateLinkedTokenSource(ending);
@@ -77,12 +77,12 @@ internal sealed class PullWriter(ClusterAccess cluster, TimeProvider time, Cance
     }
 
     private async Task<PullResult> PullAsync(
-        ServedVolume served, PeerPullRequest request, ClusterState state, CancellationToken ended)
+        IServedVolume served, PeerPullRequest request, ClusterState state, CancellationToken ended)
     {
         VolumeRecord volume = state.VolumeWithId(served.Id)!;
         long rate = state.StandbyOf(volume.Id)!.Policy.BytesPerSecond;
         var limit = new BandwidthLimit(rate, time);
-        using var source = new SourceCluster(request.Access, time);
+        using SourceCluster source = cluster.Host.Connect(request.Access);
         using var target = new RestoredVolume(cluster, served, volume, now => IsWanted(request, now));
 
         // Eight replies a second keep a low limit even.

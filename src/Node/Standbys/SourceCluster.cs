@@ -5,24 +5,22 @@ using Ublk.ControlPlane.Contracts;
 namespace Ublk.Node.Standbys;
 
 /// <summary>The cluster that a standby follows. Its errors say that they come from there.</summary>
-internal sealed class SourceCluster : IDisposable
+internal sealed class SourceCluster(string id, IAdminLink link, TimeProvider time) : IDisposable
 {
     // For a daemon that hangs. A cut may take a quarter of it, and the blocks in flight all on a slow link.
     private static readonly TimeSpan s_limit = TimeSpan.FromMinutes(2);
 
-    private readonly TimeProvider _time;
+    public string Id => id;
+
+    public AdminClient Client { get; } = new(link);
 
     /// <param name="access">The text of an access file.</param>
     /// <exception cref="CommandException">It is not usable.</exception>
-    public SourceCluster(string access, TimeProvider time)
+    public static SourceCluster Of(string access, TimeProvider time)
     {
-        (File, _time) = (AccessFile.Parse(access, "the standby's access"), time);
-        Client = new AdminClient(new ClusterLink(File, time));
+        var file = AccessFile.Parse(access, "the standby's access");
+        return new(file.Cluster, new ClusterLink(file, time), time);
     }
-
-    public AccessFile File { get; }
-
-    public AdminClient Client { get; }
 
     public Task<TReply> CallAsync<TRequest, TReply>(
         Endpoint<TRequest, TReply> endpoint, TRequest request, CancellationToken ended) =>
@@ -30,7 +28,7 @@ internal sealed class SourceCluster : IDisposable
 
     public async Task<T> CallAsync<T>(Func<CancellationToken, Task<T>> call, CancellationToken ended)
     {
-        using var limit = new CancellationTokenSource(s_limit, _time);
+        using var limit = new CancellationTokenSource(s_limit, time);
         using var both = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, ended);
         try
         {

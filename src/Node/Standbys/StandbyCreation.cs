@@ -22,7 +22,7 @@ internal sealed class StandbyCreation(
     {
         await _cluster.NeedLevelAsync(
             await _cluster.Metadata.ReadAsync(ended), ClusterRules.StandbyLevel, ended);
-        using var source = new SourceCluster(request.Access!, time);
+        using SourceCluster source = _cluster.Host.Connect(request.Access!);
         IReadOnlyList<SourceView> offered = await source.CallAsync(SourceApi.Sources, Nothing.Value, ended);
         Member[] members = [.. request.Volumes.Zip(
             request.Sources ?? request.Volumes, (name, other) => MemberOf(name, SourceIn(offered, other)))];
@@ -35,7 +35,7 @@ internal sealed class StandbyCreation(
         await SetDemotedAsync(writable, isDemoted: true);
         try
         {
-            return await BeginAsync(members, old, source.File.Cluster);
+            return await BeginAsync(members, old, source.Id);
         }
         catch
         {

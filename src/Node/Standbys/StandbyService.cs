@@ -65,7 +65,7 @@ internal sealed class StandbyService(
         if (settings.Access is { } access)
         {
             StandbyRecord standby = StandbyIn(await _cluster.Metadata.ReadAsync(ended), volume);
-            using var source = new SourceCluster(access, time);
+            using SourceCluster source = _cluster.Host.Connect(access);
             IReadOnlyList<SourceView> offered =
                 await source.CallAsync(SourceApi.Sources, Nothing.Value, ended);
             if (standby.Members.FirstOrDefault(one => offered.All(its => its.Id != one.Source)) is { } denied)

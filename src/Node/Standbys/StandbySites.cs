@@ -21,7 +21,7 @@ internal sealed class StandbySites(
     private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(100);
 
     private readonly ClusterAccess _cluster = operations.Cluster;
-    private readonly SourceCluster _source = new(standby.Access, time);
+    private readonly SourceCluster _source = operations.Cluster.Host.Connect(standby.Access);
     private readonly SourceRequest _sources = new([.. standby.Members.Select(member => member.Source)]);
     private SnapshotReading[] _readings = [];
 

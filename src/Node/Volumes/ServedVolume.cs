@@ -12,7 +12,7 @@ namespace Ublk.Node.Volumes;
 /// A volume attached to this node, with its frontends, from its attach to its end. It ends when the metadata
 /// gives the volume to another node.
 /// </summary>
-internal sealed partial class ServedVolume : IDisposable
+internal sealed partial class ServedVolume : IServedVolume, IDisposable
 {
     // How long an attach waits for the volume to be served.
     private static readonly TimeSpan s_serveLimit = TimeSpan.FromSeconds(30);
@@ -65,6 +65,12 @@ internal sealed partial class ServedVolume : IDisposable
     /// <exception cref="CommandException">It has none now.</exception>
     public ClusterVolumeTarget Writer => _local.Target ?? throw new CommandException(
         ExitCode.Busy, $"volume {Name} is not served now", $"see 'qublk volume explain {Name}'");
+
+    public Task<StreamPoint> PositionAsync(bool holds) => Writer.PositionAsync(holds);
+
+    public Task<bool> ReleaseAsync(StreamPoint held) => Writer.ReleaseAsync(held);
+
+    public Task ConfirmAsync(StreamPoint cut, CancellationToken ended) => Writer.ConfirmAsync(cut, ended);
 
     /// <inheritdoc cref="VolumeTarget.AwaitReplicasAsync"/>
     public Task AwaitReplicasAsync() => _local.Target?.AwaitReplicasAsync() ?? Task.CompletedTask;

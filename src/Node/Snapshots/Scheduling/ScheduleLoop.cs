@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Hosting;
+using Ublk.Node.Operations;
 
 namespace Ublk.Node.Snapshots.Scheduling;
 
@@ -12,13 +13,22 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
     private static readonly TimeSpan s_period = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
 
-    /// <summary>Runs the schedules that are this node's, until it is cancelled.</summary>
-    /// <param name="socket">The daemon's admin socket.</param>
-    /// <param name="ending">Stops the work, and ends the child processes.</param>
-    public static async Task RunAsync(
-        IClusterHost host, SnapshotService snapshots, string socket, TimeProvider time,
-        CancellationToken ending)
+    /// <summary>Runs all snapshot schedules while this node leads, until it is cancelled.</summary>
+    public static Task RunSnapshotsAsync(
+        ClusterAccess cluster, SnapshotService snapshots, CancellationToken ending)
     {
+        var context = new SnapshotSchedulerContext(
+            snapshots.ScheduledAsync, snapshots.CreateScheduledAsync, snapshots.ExpireAsync,
+            note => cluster.Tell(note.Subject, note.Kind, note.Text));
+        return new ScheduleLoop(cluster.Metadata, cluster.Log, cluster.Time)
+            .RunAsync(new SnapshotScheduler(context, cluster.Time), () => cluster.Metadata.IsLeader, ending);
+    }
+
+    /// <summary>Runs the backup schedules that are this node's, until it is cancelled.</summary>
+    /// <param name="ending">Stops the work, and ends the child processes.</param>
+    public static async Task RunBackupsAsync(NodeLifecycle host, TimeProvider time, CancellationToken ending)
+    {
+        await host.Started.WaitAsync(ending);
         RunningNode node = host.Required;
         void Publish(ControlNote note) => node.Services.Tell(note.Subject, note.Kind, note.Text);
 
@@ -26,10 +36,8 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
         long SpareBytes() => new DriveInfo(node.Directory.Root) is var disk
             ? disk.AvailableFreeSpace - (disk.TotalSize / 10) : 0;
         var backups = new BackupSchedulerContext(
-            socket, Path.Combine(node.Directory.Root, "trial-restore"), SpareBytes,
+            host.Settings.AdminSocket, Path.Combine(node.Directory.Root, "trial-restore"), SpareBytes,
             (line, over) => ChildCommand.RunAsync(line, time, over), Publish);
-        var context = new SnapshotSchedulerContext(
-            snapshots.ScheduledAsync, snapshots.CreateScheduledAsync, snapshots.ExpireAsync, Publish);
         var loop = new ScheduleLoop(node.Metadata, node.Services.Log, time);
         var mover = new BackupMover(node, time);
         await Task.WhenAll(
@@ -40,11 +48,9 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
                     return [];
                 },
                 ending),
-            loop.RunAsync(new SnapshotScheduler(context, time), () => node.Metadata.IsLeader, ending),
             loop.RunAsync(new BackupScheduler(node.Metadata, backups, time), node.Identity.Node, ending));
     }
 
-    /// <summary>Runs all snapshot schedules while this node leads.</summary>
     private async Task RunAsync(SnapshotScheduler scheduler, Func<bool> isLeader, CancellationToken ending)
     {
         static ScheduledVolume[] Scheduled(ClusterState state) =>

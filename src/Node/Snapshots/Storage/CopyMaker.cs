@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
@@ -17,13 +18,43 @@ internal sealed class NoRoomException(string message, long availableBytes) : IOE
 }
 
 /// <summary>Gives a replica of this node a copy of a snapshot, from the other copies.</summary>
-internal sealed class CopyMaker(SnapshotStore store, IRpcClient nodes, VolumeServices host)
+internal interface ICopyMaker
+{
+    /// <summary>What a copy beside a replica may take; null while that replica is not whole.</summary>
+    Task<long?> SpareBytesAsync(ReplicaName replica);
+
+    /// <exception cref="NoRoomException">It does not fit.</exception>
+    Task FetchAsync(VolumeRecord volume, CopyAction.Fetch fetch, CancellationToken ending);
+
+    /// <summary>Gives checksums to a copy that release 0.2 has made.</summary>
+    Task AddDigestAsync(KeptCopy copy, CancellationToken ending);
+}
+
+/// <summary>Works on one copy of each disk at a time.</summary>
+internal sealed class CopyMaker(SnapshotStore store, IRpcClient nodes, VolumeServices host) : ICopyMaker
 {
     // The disk is looked at once for this much.
     private const long LookBytes = 2 << 20;
 
-    /// <exception cref="NoRoomException">It does not fit.</exception>
-    public async Task FetchAsync(VolumeRecord volume, CopyAction.Fetch fetch, CancellationToken ending)
+    private readonly ConcurrentDictionary<NodeDisk, SerialQueue> _copying = [];
+
+    public async Task<long?> SpareBytesAsync(ReplicaName replica) => await host.Replicas.IsWholeAsync(replica)
+        ? store.Quota(host.Replicas.DiskOf(replica)).SpareBytes : null;
+
+    public Task FetchAsync(VolumeRecord volume, CopyAction.Fetch fetch, CancellationToken ending) =>
+        _copying.GetOrAdd(host.Replicas.DiskOf(new ReplicaName(volume.Id, fetch.Replica)), _ => new())
+            .RunAsync(() => CopyAsync(volume, fetch, ending));
+
+    public async Task AddDigestAsync(KeptCopy copy, CancellationToken ending)
+    {
+        NodeDisk disk = host.Replicas.DiskOf(copy.Record.Replica);
+        await using SavedImage image = copy.Open();
+        await _copying.GetOrAdd(disk, _ => new()).RunAsync(
+            () => image.AddChecksumsAsync(disk.Background, ending));
+        await store.AmendAsync(copy, copy.Record with { Digest = image.Digest() }, disk);
+    }
+
+    private async Task CopyAsync(VolumeRecord volume, CopyAction.Fetch fetch, CancellationToken ending)
     {
         (SnapshotRecord snapshot, ReplicaName name) = (fetch.Snapshot, new(volume.Id, fetch.Replica));
         ServedReplica replica = host.Replicas.Find(name) ?? throw new IOException("the replica is closed");

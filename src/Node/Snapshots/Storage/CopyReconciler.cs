@@ -3,15 +3,29 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Node.Disks;
-using Ublk.Node.Volumes;
-using Ublk.Replication.Snapshots;
 
 namespace Ublk.Node.Snapshots.Storage;
 
+/// <summary>What <see cref="CopyReconciler"/> needs of a <see cref="SnapshotStore"/>.</summary>
+internal interface ICopyStore
+{
+    string NodeName { get; }
+
+    KeptCopy[] Copies { get; }
+
+    Task Changed { get; }
+
+    bool IsKnown(VolumeRecord volume, uint? replica);
+
+    Task DropAsync(string id, string kind, string what);
+
+    void Tell(string volume, string kind, string text);
+}
+
 /// <summary>Does the steps of <see cref="CopyUpkeep"/>: for each volume one at a time.</summary>
 internal sealed class CopyReconciler(
-    SnapshotStore store, IRpcClient nodes, VolumeServices host, LevelQuery levels)
+    ICopyStore store, ICopyMaker maker, IClusterMetadata metadata, LevelQuery levels, uint node,
+    TimeProvider time)
 {
     // A job waits for a copy until it has failed so often.
     private const int PatientFailures = 3;
@@ -20,8 +34,6 @@ internal sealed class CopyReconciler(
     private static readonly TimeSpan s_retryPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_longestPause = TimeSpan.FromMinutes(1);
 
-    private readonly CopyMaker _maker = new(store, nodes, host);
-    private readonly ConcurrentDictionary<NodeDisk, SerialQueue> _copying = [];
     private readonly ConcurrentDictionary<string, Upkeep> _volumes = new(StringComparer.Ordinal);
 
     /// <summary>Runs until it is cancelled.</summary>
@@ -30,21 +42,21 @@ internal sealed class CopyReconciler(
         while (!ending.IsCancellationRequested)
         {
             using var woken = CancellationTokenSource.CreateLinkedTokenSource(ending);
-            ClusterState state = host.Metadata.State;
+            ClusterState state = metadata.State;
             Task changed = Task.WhenAny(
-                store.Changed, host.Metadata.ChangedAsync(state.Revision, woken.Token));
+                store.Changed, metadata.ChangedAsync(state.Revision, woken.Token));
             await changed.WaitAsync(
-                Look(state, ending) ? s_retryPause : Timeout.InfiniteTimeSpan, host.Time, ending)
+                Look(state, ending) ? s_retryPause : Timeout.InfiniteTimeSpan, time, ending)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await woken.CancelAsync();
-            await Task.Delay(s_lookPause, host.Time, ending)
+            await Task.Delay(s_lookPause, time, ending)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
     public async Task<int> PendingAsync(string id, CancellationToken ended)
     {
-        ClusterState state = await host.Metadata.ReadAsync(ended);
+        ClusterState state = await metadata.ReadAsync(ended);
         Upkeep upkeep = _volumes.GetValueOrDefault(id) ?? new();
         int count = 0;
         if (state.VolumeWithId(id) is { } volume)
@@ -98,11 +110,11 @@ internal sealed class CopyReconciler(
     }
 
     private IEnumerable<CopyAction> StepsOf(ClusterState state, VolumeRecord volume, KeptCopy[] copies) =>
-        new CopyUpkeep(state, volume, host.Node.Value,
+        new CopyUpkeep(state, volume, node,
         [
             .. copies.Where(copy => copy.Key.Volume == volume.Id).Select(copy => new LocalCopy(
                 copy.Key.Snapshot, copy.Record.Replica.Replica,
-                copy.KeptAt is { } at && host.Time.GetElapsedTime(at) < SnapshotRpcs.Lease)),
+                copy.KeptAt is { } at && time.GetElapsedTime(at) < SnapshotRpcs.Lease)),
         ])
         {
             IsKnown = replica => store.IsKnown(volume, replica),
@@ -111,7 +123,7 @@ internal sealed class CopyReconciler(
     private async Task WorkAsync(string id, Upkeep upkeep, CancellationToken ending)
     {
         upkeep.Settled = null;
-        while (host.Metadata.State is var state && state.VolumeWithId(id) is { } volume)
+        while (metadata.State is var state && state.VolumeWithId(id) is { } volume)
         {
             KeptCopy[] copies = [.. store.Copies.Where(copy => copy.Key.Volume == id)];
             CopyAction[] steps = [.. StepsOf(state, volume, copies)];
@@ -137,15 +149,14 @@ internal sealed class CopyReconciler(
 
     private bool IsPaused(Upkeep upkeep, CopyAction step) =>
         upkeep.Failures.TryGetValue(KeyOf(step), out (long At, int Count) last) &&
-        host.Time.GetElapsedTime(last.At).TotalSeconds <
+        time.GetElapsedTime(last.At).TotalSeconds <
             Math.Min(s_longestPause.TotalSeconds, Math.Pow(2, last.Count - 1));
 
     // The image comes first. A copy that did not fit is tried again only when there is more room.
     private async Task<bool> IsPossibleAsync(VolumeRecord volume, CopyAction step, Upkeep upkeep) =>
-        step is not CopyAction.Fetch fetch || (new ReplicaName(volume.Id, fetch.Replica) is var name &&
-            store.IsKnown(volume, fetch.Replica) && await host.Replicas.IsWholeAsync(name) &&
-            (upkeep.TooFewBytes is not { } few ||
-                store.Quota(host.Replicas.DiskOf(name)).SpareBytes > few + (few / 8) + (1 << 20)));
+        step is not CopyAction.Fetch fetch || (store.IsKnown(volume, fetch.Replica) &&
+            await maker.SpareBytesAsync(new(volume.Id, fetch.Replica)) is { } spare &&
+            (upkeep.TooFewBytes is not { } few || spare > few + (few / 8) + (1 << 20)));
 
     private async Task TryAsync(
         VolumeRecord volume, CopyAction step, KeptCopy[] copies, Upkeep upkeep, CancellationToken ending)
@@ -160,7 +171,7 @@ internal sealed class CopyReconciler(
                     store.DropAsync(KeptOf(delete.Copy).Files.Id, "snapshot-deleted", "was deleted"),
                 CopyAction.Report report => ReportAsync(volume, report.Command, ending),
                 CopyAction.Adopt adopt => AdoptAsync(volume, KeptOf(adopt.Copy), ending),
-                _ => FetchAsync(volume, (CopyAction.Fetch)step, ending),
+                _ => maker.FetchAsync(volume, (CopyAction.Fetch)step, ending),
             });
             _ = upkeep.Failures.TryRemove(KeyOf(step), out _);
             upkeep.TooFewBytes = step is CopyAction.Fetch ? null : upkeep.TooFewBytes;
@@ -168,30 +179,26 @@ internal sealed class CopyReconciler(
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
             int count = upkeep.Failures.GetValueOrDefault(KeyOf(step)).Count + 1;
-            upkeep.Failures[KeyOf(step)] = (host.Time.GetTimestamp(), count);
+            upkeep.Failures[KeyOf(step)] = (time.GetTimestamp(), count);
             bool isNews = failure is NoRoomException ? upkeep.TooFewBytes is null : count == PatientFailures;
             upkeep.TooFewBytes = (failure as NoRoomException)?.AvailableBytes ?? upkeep.TooFewBytes;
             if (isNews && step is CopyAction.Fetch fetch)
             {
-                host.Tell(volume.Name, "snapshot-not-copied",
+                store.Tell(volume.Name, "snapshot-not-copied",
                     $"node {store.NodeName} has no copy of snapshot {volume.Name}@{fetch.Snapshot.Name}, " +
                     $"and tries again: {failure.Message}");
             }
         }
     }
 
-    private Task FetchAsync(VolumeRecord volume, CopyAction.Fetch fetch, CancellationToken ending) =>
-        _copying.GetOrAdd(host.Replicas.DiskOf(new ReplicaName(volume.Id, fetch.Replica)), _ => new())
-            .RunAsync(() => _maker.FetchAsync(volume, fetch, ending));
-
     private async Task ReportAsync(VolumeRecord before, ReportCopies report, CancellationToken ending)
     {
         await ExecuteAsync(report, ending);
-        ClusterState state = host.Metadata.State;
+        ClusterState state = metadata.State;
         foreach (SnapshotRecord lost in report.Gone.Select(id => state.Snapshot(new(before.Id, id)))
             .OfType<SnapshotRecord>().Where(one => one.Copies.Count == 0))
         {
-            host.Tell(before.Name, "snapshot-lost",
+            store.Tell(before.Name, "snapshot-lost",
                 $"snapshot {before.Name}@{lost.Name} is lost: its last copy, on node {store.NodeName}, is " +
                 "gone");
         }
@@ -206,19 +213,15 @@ internal sealed class CopyReconciler(
 
         if (copy.Record.Digest is null)
         {
-            NodeDisk disk = host.Replicas.DiskOf(copy.Record.Replica);
-            await using SavedImage image = copy.Open();
-            await _copying.GetOrAdd(disk, _ => new()).RunAsync(
-                () => image.AddChecksumsAsync(disk.Background, ending));
-            await store.AmendAsync(copy, copy.Record with { Digest = image.Digest() }, disk);
+            await maker.AddDigestAsync(copy, ending);
         }
 
         SnapshotRecord snapshot =
-            copy.Record.ToSnapshot(copy.Key.Snapshot, [new(host.Node.Value, copy.Record.Replica.Replica)]);
+            copy.Record.ToSnapshot(copy.Key.Snapshot, [new(node, copy.Record.Replica.Replica)]);
         if (store.Copies.Contains(copy))
         {
             await ExecuteAsync(new RecordSnapshots([new(volume.Id, snapshot)], IsAdoption: true), ending);
-            host.Tell(volume.Name, "snapshot-adopted",
+            store.Tell(volume.Name, "snapshot-adopted",
                 $"snapshot {volume.Name}@{snapshot.Name} on node {store.NodeName} is recorded in the " +
                 "metadata");
         }
@@ -227,8 +230,8 @@ internal sealed class CopyReconciler(
     // The next step must see the effect, or it would be the same again.
     private async Task ExecuteAsync(ClusterCommand command, CancellationToken ending)
     {
-        CommandAnswer answer = await host.Metadata.ExecuteAsync(command, ending);
-        if (answer.Status != CommandStatus.Done || host.Metadata.State.Revision < answer.Revision)
+        CommandAnswer answer = await metadata.ExecuteAsync(command, ending);
+        if (answer.Status != CommandStatus.Done || metadata.State.Revision < answer.Revision)
         {
             throw new CommandException(ExitCode.Busy, answer.Problem ?? "this node's metadata lags");
         }

@@ -21,17 +21,21 @@ internal sealed class ReplicatedImage : IFrozenImage
     // The copy that has failed last is tried last.
     private readonly List<Copy> _copies;
 
-    /// <param name="except">The replica whose copy is not used; null for none.</param>
+    /// <param name="except">The replica whose copy is not used.</param>
     /// <exception cref="CommandException">The snapshot was deleted.</exception>
-    public ReplicatedImage(IRpcClient nodes, VolumeServices host, SnapshotKey key, uint? except = null)
+    public ReplicatedImage(IRpcClient nodes, VolumeServices host, SnapshotKey key, uint except)
+        : this(nodes, host.Metadata.State, host.Node.Value, key, except)
     {
-        ClusterState state = host.Metadata.State;
+    }
+
+    public ReplicatedImage(IRpcClient nodes, ClusterState state, uint ownNode, SnapshotKey key, uint? except)
+    {
         (_nodes, _key) = (nodes, key);
         _snapshot = state.Snapshot(key) ??
             throw new CommandException(ExitCode.BadImage, "the cluster has no record of the snapshot");
         BlockBytes = state.VolumeWithId(key.Volume)!.BlockBytes;
         _copies = [.. _snapshot.CopiesIn(state).Where(place => place.Replica != except)
-            .OrderBy(place => place.Node != host.Node.Value)
+            .OrderBy(place => place.Node != ownNode)
             .Select(place => new Copy(state.Node(place.Node)!, place.Replica))];
     }
 

@@ -11,7 +11,8 @@ namespace Ublk.Node.Snapshots.Storage;
 /// <summary>The copies of snapshots that this node keeps. Any thread.</summary>
 /// <param name="room">How much of each disk they may take.</param>
 internal sealed partial class SnapshotStore(
-    VolumeServices host, SnapshotRoom room, IRpcClient nodes, LevelQuery levels) : ILocalSnapshots
+    VolumeServices host, SnapshotRoom room, IRpcClient nodes, LevelQuery levels)
+    : ILocalSnapshots, ICopyStore
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<string, KeptCopy> _kept = new(StringComparer.Ordinal);
@@ -48,7 +49,10 @@ internal sealed partial class SnapshotStore(
         }
     }
 
-    private CopyReconciler Reconciler => field ??= new(this, nodes, host, levels);
+    private CopyReconciler Reconciler => field ??=
+        new(this, new CopyMaker(this, nodes, host), host.Metadata, levels, host.Node.Value, host.Time);
+
+    public void Tell(string volume, string kind, string text) => host.Tell(volume, kind, text);
 
     /// <summary>Runs until it is cancelled, and then ends all holds.</summary>
     public async Task RunAsync(CancellationToken ending)
@@ -167,9 +171,7 @@ internal sealed partial class SnapshotStore(
         _folders.RequireRead(image);
         ClusterState state = host.Metadata.State;
         CopyRecord[] Spared() => [.. Copies.Where(one => sparesManual && one.Record.Replica == replica &&
-            (!one.Record.IsScheduled || state.Snapshot(one.Key) is not null) &&
-            SnapshotCopies.IsStillNeeded(state, state.VolumeWithId(replica.Volume), one.Key.Snapshot))
-            .Select(one => one.Record)];
+            one.IsStillNeededIn(state)).Select(one => one.Record)];
         Task leases = Task.CompletedTask;
         lock (_lock)
         {

@@ -68,7 +68,8 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
 
     private async Task<TimeSpan> WatchAsync(SnapshotQuota quota)
     {
-        if (quota.Victim is null || (quota with { Users = Ranked(quota.Users) }).Victim is not { } victim)
+        if (quota.Victim is null ||
+            VictimOf(quota, store.Copies, host.Metadata.State, host.Time.GetUtcNow()) is not { } victim)
         {
             return quota.Pause;
         }
@@ -108,10 +109,10 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
 
     // Asks the metadata, which takes too long for each look. A clone needs its source, a rollback its undo,
     // and a standby its newest point; what it has kept of its own past cannot be fetched again.
-    private SpaceUser[] Ranked(IEnumerable<SpaceUser> users)
+    public static SpaceUser? VictimOf(
+        SnapshotQuota quota, KeptCopy[] kept, ClusterState state, DateTimeOffset now)
     {
-        ClusterState state = host.Metadata.State;
-        var copies = store.Copies.ToDictionary(copy => copy.Files.Id, StringComparer.Ordinal);
+        var copies = kept.ToDictionary(copy => copy.Files.Id, StringComparer.Ordinal);
         var known = state.Volumes.SelectMany(volume => volume.Snapshots, (volume, one) => (volume, one))
             .ToDictionary(pair => new SnapshotKey(pair.volume.Id, pair.one.Id));
         var sources = state.Volumes.Select(volume => volume.Restore?.Source).ToHashSet();
@@ -120,10 +121,10 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
             .ToDictionary(StringComparer.Ordinal);
         var ofEndedRules = state.Volumes.SelectMany(
             volume => new SnapshotTimetable(
-                volume.RetentionRules(state), ScheduledSnapshot.Among(volume.Snapshots),
-                host.Time.GetUtcNow()).HeldByEndedRules(),
+                volume.RetentionRules(state), ScheduledSnapshot.Among(volume.Snapshots), now)
+                .HeldByEndedRules(),
             (volume, one) => (volume.Id, one.Name)).ToHashSet();
-        return [.. users.Select(Rank)];
+        return (quota with { Users = [.. quota.Users.Select(Rank)] }).Victim;
 
         SpaceUser Rank(SpaceUser user)
         {

@@ -48,29 +48,32 @@ internal sealed class SpaceSurvey(SnapshotStore store, VolumeServices host)
             throw new CommandException(ExitCode.Busy, $"the disk on node {store.NodeName} is not available");
         }
 
-        SnapshotQuota quota = store.Quota(disk);
-        KeptCopy[] copies = store.Copies;
+        string title = $"disk {disk.Name} of node {store.NodeName}";
+        return SpaceOf(replica, title, store.Quota(disk), store.Copies, host.Metadata.State);
+    }
 
+    public static ReplicaSpace SpaceOf(
+        ReplicaName replica, string disk, SnapshotQuota quota, KeptCopy[] copies, ClusterState state)
+    {
         // The source of a rollback is not dropped while that runs.
-        var sources = host.Metadata.State.Volumes
+        var sources = state.Volumes
             .Where(volume => volume is { Restore.Problem: null, Filling: null })
             .Select(volume => volume.Restore!.Source).ToHashSet();
         bool mayDrop = quota.Users.ExceptBy(
             copies.Where(copy => sources.Contains(copy.Key)).Select(copy => copy.Files.Id), user => user.Id,
             StringComparer.Ordinal).Any(user => user.Use != SpaceUse.Cut);
-        return new(
-            $"disk {disk.Name} of node {store.NodeName}", quota.FreeBytes, mayDrop ? quota.ReserveBytes : 0)
+        return new(disk, quota.FreeBytes, mayDrop ? quota.ReserveBytes : 0)
         {
-            OlderPointBytes = OlderPointBytes(replica.Volume, quota),
+            OlderPointBytes = OlderPointBytes(replica.Volume, quota, copies, state),
             UnusedShareBytes = quota.UnusedShareBytes,
             SharesBlocks = copies.Any(copy =>
                 copy.Record.Method == SnapshotMethod.Reflink && copy.Record.Replica == replica),
         };
     }
 
-    private long? OlderPointBytes(string volume, SnapshotQuota quota)
+    private static long? OlderPointBytes(
+        string volume, SnapshotQuota quota, KeptCopy[] copies, ClusterState state)
     {
-        ClusterState state = host.Metadata.State;
         if (state.StandbyOf(volume) is not { } standby)
         {
             return null;
@@ -79,7 +82,7 @@ internal sealed class SpaceSurvey(SnapshotStore store, VolumeServices host)
         var keys = standby.VolumesIn(state).OfType<VolumeRecord>().SelectMany(
             member => member.Snapshots.Where(one => one.IsPoint()),
             (member, point) => new SnapshotKey(member.Id, point.Id)).ToHashSet();
-        var names = store.Copies.Where(copy => keys.Contains(copy.Key))
+        var names = copies.Where(copy => keys.Contains(copy.Key))
             .ToDictionary(copy => copy.Files.Id, copy => copy.Record.Name, StringComparer.Ordinal);
         SpaceUser[] kept = [.. quota.Users.Where(user => user.Use != SpaceUse.Cut)];
         return kept.All(user => names.ContainsKey(user.Id))

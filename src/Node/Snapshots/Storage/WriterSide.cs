@@ -12,22 +12,30 @@ internal static class WriterSide
     public static void Map(
         RpcRoutes routes, NodeVolumes volumes, VolumeFreezes freezes, IClusterMetadata metadata)
     {
-        ServedVolume Served(VolumeName volume) => volumes.Required(volume.Name, volume.Id);
+        IServedVolume Served(VolumeName volume) => volumes.Required(volume.Name, volume.Id);
+        MapCuts(routes, Served, metadata);
+        routes.MapOrder(SnapshotRpcs.Freeze, async request =>
+        {
+            AttachmentReport report = await Served(request.Volume).ReportAsync();
+            await freezes.FreezeAsync(request.Volume.Name, request.Id, report.Device, report.Nbd);
+        });
+        routes.Map(SnapshotRpcs.Thaw, (request, _) => freezes.ThawAsync(request.Volume.Name, request.Id));
+    }
 
+    public static void MapCuts(
+        RpcRoutes routes, Func<VolumeName, IServedVolume> writerOf, IClusterMetadata metadata)
+    {
         // In this order: the cut shows what the volume held at a moment between two rounds.
-        async Task<bool> IsWholeAsync(ServedVolume served, StreamPoint cut, CancellationToken ended) =>
+        async Task<bool> IsWholeAsync(IServedVolume served, StreamPoint cut, CancellationToken ended) =>
             (await metadata.ReadAsync(ended)).StandbyOf(served.Id) is { IsReceiving: false } &&
-            await served.Writer.PositionAsync(holds: false) == cut;
+            await served.PositionAsync(holds: false) == cut;
 
-        routes.Map(
-            SnapshotRpcs.Position, (request, _) =>
-                Served(request.Volume).Writer.PositionAsync(request.Holds));
-        routes.Map(
-            SnapshotRpcs.Release, (request, _) => Served(request.Volume).Writer.ReleaseAsync(request.Point));
+        routes.Map(SnapshotRpcs.Position, (asked, _) => writerOf(asked.Volume).PositionAsync(asked.Holds));
+        routes.Map(SnapshotRpcs.Release, (asked, _) => writerOf(asked.Volume).ReleaseAsync(asked.Point));
         routes.Map(SnapshotRpcs.Confirm, async (request, ended) =>
         {
-            ServedVolume served = Served(request.Volume);
-            await served.Writer.ConfirmAsync(request.Point, ended);
+            IServedVolume served = writerOf(request.Volume);
+            await served.ConfirmAsync(request.Point, ended);
 
             // A rollback may have begun, and even ended, since the coordinator has looked.
             VolumeRecord? volume = metadata.State.VolumeWithId(served.Id);
@@ -36,11 +44,5 @@ internal static class WriterSide
                 ? Nothing.Value : throw new CommandException(
                     ExitCode.Busy, $"volume {served.Name} was being rolled back", "repeat the command");
         });
-        routes.MapOrder(SnapshotRpcs.Freeze, async request =>
-        {
-            AttachmentReport report = await Served(request.Volume).ReportAsync();
-            await freezes.FreezeAsync(request.Volume.Name, request.Id, report.Device, report.Nbd);
-        });
-        routes.Map(SnapshotRpcs.Thaw, (request, _) => freezes.ThawAsync(request.Volume.Name, request.Id));
     }
 }
