@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Drills.Reports;
@@ -12,6 +13,8 @@ namespace Ublk.Node.Drills;
 internal sealed class SiteRehearsal(
     DrillContext services, PeerDrillRequest request, Func<string?> abort, CancellationToken ending)
 {
+    private const int MostExpiredPoints = 3;
+
     private static readonly TimeSpan s_tick = TimeSpan.FromMilliseconds(50);
 
     // For the snapshots of a point that has just arrived, and for the client's report of its own time limit.
@@ -20,6 +23,7 @@ internal sealed class SiteRehearsal(
     private readonly ClusterAccess _cluster = services.Cluster;
     private readonly string _prefix = $"drill-{request.Drill}-";
     private ServedPoint? _served;
+    private int _expiredPoints;
 
     private ClusterState State => _cluster.Metadata.State;
 
@@ -51,10 +55,10 @@ internal sealed class SiteRehearsal(
         (ClusterState state, StandbyRecord standby) = await PointAsync();
         long start = services.Time.GetTimestamp();
         StandbyView view = StandbyView.Of(standby, state, services.Time.GetUtcNow());
-        List<string> places = [];
-        foreach (VolumeRecord volume in standby.VolumesIn(state))
+        if (await ServeAllAsync(standby.VolumesIn(state), view.Point!) is not { } places)
         {
-            places.Add(await ServeAsync(volume, view.Point!, $"{_prefix}{places.Count + 1}"));
+            await RemoveAsync();
+            return await CheckAsync(offer, check);
         }
 
         _served = new ServedPoint(
@@ -86,6 +90,35 @@ internal sealed class SiteRehearsal(
             () => !StandbyService.StandbyIn(state = State, name).SnapshotsIn(state).Contains(null), s_grace,
             $"the newest point has no snapshot; see 'qublk volume explain {name}'");
         return (state, StandbyService.StandbyIn(state, name));
+    }
+
+    // A point does not expire while it is read. Returns null if it has expired just before that.
+    private async Task<List<string>?> ServeAllAsync(VolumeRecord[] volumes, string point)
+    {
+        using var daemon = new AdminClient(services.Settings.AdminSocket);
+        Task<SnapshotReading>[] holds = [.. volumes.Select(volume => SnapshotReading.OpenAsync(
+            daemon, new() { Volume = volume.Name, Snapshot = point }, services.Time, ending))];
+        List<string> places = [];
+        try
+        {
+            _ = await Task.WhenAll(holds);
+            foreach (VolumeRecord volume in volumes)
+            {
+                places.Add(await ServeAsync(volume, point, $"{_prefix}{places.Count + 1}"));
+            }
+
+            return places;
+        }
+        catch (CommandException gone) when (gone.Code == ExitCode.NotFound &&
+            State.StandbyOf(volumes[0].Id)?.Point?.Name != point && ++_expiredPoints <= MostExpiredPoints)
+        {
+            return null;
+        }
+        finally
+        {
+            await Task.WhenAll(holds.Where(hold => hold.IsCompletedSuccessfully)
+                .Select(async hold => await (await hold).DisposeAsync()));
+        }
     }
 
     private async Task<string> ServeAsync(VolumeRecord volume, string point, string clone)

@@ -24,9 +24,16 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
     }
 
     public async Task<VolumeView> ResizeAsync(
-        string volume, ResizeRequest request, CancellationToken cancellationToken)
+        string volume, ResizeRequest request, CancellationToken cancellationToken, bool followsSource = false)
     {
         VolumeRecord record = await cluster.ReadVolumeAsync(volume, cancellationToken);
+        if (record.Role == SiteRole.Standby && !followsSource &&
+            request.SizeBytes > record.Configuration.SizeBytes)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"volume {volume} is a standby, and grows with its source", "resize the source instead");
+        }
+
         await cluster.UpdateAsync(
             async state => await PrepareGrowthAsync(
                 await RegroupedAsync(NewestOf(record, state)), request.SizeBytes,

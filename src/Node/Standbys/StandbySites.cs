@@ -108,7 +108,8 @@ internal sealed class StandbySites(
     {
         if (cut.SizeBytes > volume.Configuration.SizeBytes)
         {
-            _ = await operations.Changes.ResizeAsync(volume.Name, new ResizeRequest(cut.SizeBytes), ended);
+            _ = await operations.Changes.ResizeAsync(
+                volume.Name, new ResizeRequest(cut.SizeBytes), ended, followsSource: true);
         }
 
         NodeRecord writer = await WriterAsync(volume);
