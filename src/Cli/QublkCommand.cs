@@ -57,7 +57,7 @@ internal sealed class QublkCommand
             LogCommands.Build(_names),
             DrillCommands.Build(_names),
             new BenchCommand(_names).Build(),
-            ClusterCommands.Job(),
+            JobCommands.Build(_names),
             ServeCommand.Build(),
             CsiCommands.Build(),
             MetadataCommands.Build(),

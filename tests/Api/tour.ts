@@ -40,6 +40,8 @@ async function finish(start: () => Promise<Reply<Schemas["JobView"]>>) {
     job = await ok(() => api.GET("/v1/jobs/{id}", { params }));
   }
   assert.equal(job.stage, "done", `${job.title}: ${job.step}`);
+  const params = { path: { id: job.id } };
+  assert.equal((await ok(() => api.POST("/v1/jobs/{id}/cancel", { params }))).stage, "done");
 }
 
 const healthy = (name: string) =>
@@ -211,6 +213,7 @@ async function standbys() {
   await ok(() => api.PATCH("/v1/standbys/{name}", { ...promoted, body: { keep: 2 } }), (one) => one.keep === 2);
   await ok(() => api.GET("/v1/standbys"), (all) => all.length === 2 && all.every((one) => one.point));
   await ok(() => api.DELETE("/v1/standbys/{name}", of("deleted")));
+  await ok(() => api.POST("/v1/standbys/{name}/cancel-switch", promoted), (one) => !one.wasSwitching);
   const successors = [(await ok(() => api.GET("/v1/volumes/{name}", promoted))).id];
   await ok(() => api.POST("/v1/sources/demote", { body: { ids, successors } }));
   const { volumes } = await ok(() => api.POST("/v1/standbys/{name}/promote", { ...promoted, body: {} }));

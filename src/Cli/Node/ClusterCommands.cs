@@ -7,7 +7,7 @@ using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Cli.Node;
 
-/// <summary>Cluster-wide commands: status, settings and jobs.</summary>
+/// <summary>Cluster-wide commands: status and settings.</summary>
 internal static class ClusterCommands
 {
     /// <summary>Shows the cluster's status.</summary>
@@ -36,49 +36,6 @@ internal static class ClusterCommands
                 overcommit,
             }.Changes(session => SetAsync(session, new ClusterChange(session.Value(overcommit)))),
         }.AsksDaemon();
-    }
-
-    /// <summary>Watches a job, or lists the jobs.</summary>
-    public static Command Job()
-    {
-        // The parser would demand a required argument before 'list' too.
-        var id = new Argument<ulong>("ID")
-        {
-            Description = "Number of the job", Arity = ArgumentArity.ZeroOrOne,
-        };
-        var job = new Verb("job", "List background jobs, or watch one until it ends",
-            "With an ID, the command shows the job's progress, and exits with the job's exit code.",
-            examples: ["job list", "job 4 --timeout 10m"])
-        {
-            id, ListJobs(id),
-        };
-        job.Validators.Add(result =>
-        {
-            if (result.GetResult(id) is not { Tokens.Count: > 0 } &&
-                !result.Children.OfType<CommandResult>().Any())
-            {
-                result.AddError("Required argument 'ID' missing for command: 'job'");
-            }
-        });
-        return job.AsksDaemon().BeginsWork().Runs(async session => await session.FollowAsync(
-            await session.Cluster.CallAsync(ClusterApi.Job.For(session.Value(id)).Since(0), session.Ended),
-            isChanged: null));
-    }
-
-    private static Command ListJobs(Argument<ulong> id)
-    {
-        var list = new Verb("list", "List the running and recently finished jobs",
-            examples: ["job list --json"]);
-        list.Validators.Add(result =>
-        {
-            if (result.GetResult(id) is { Tokens.Count: > 0 })
-            {
-                result.AddError("give either a job's ID or 'list'");
-            }
-        });
-        return list.Runs(async session => session.Answer(
-            (await session.Cluster.CallAsync(ClusterApi.Status, session.Ended)).Jobs,
-            AdminJson.Default.IReadOnlyListJobView, AdminTables.JobList));
     }
 
     private static async Task<int> SetAsync(AdminSession session, ClusterChange change)

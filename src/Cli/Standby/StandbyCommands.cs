@@ -16,6 +16,40 @@ internal sealed class StandbyCommands(CompletionNames names)
             Create(), List(), Set(), Promote(), Delete(),
         }.AsksDaemon();
 
+    /// <summary>The body of <c>job cancel --switch</c>.</summary>
+    public static async Task<int> CancelSwitchAsync(AdminSession session, string list)
+    {
+        string[] volumes = VolumesOf(list);
+        _ = await FindAsync(session, volumes);
+        CancelledSwitch result;
+        try
+        {
+            result = await session.Cluster.CallAsync(StandbyApi.CancelSwitch.For(volumes[0]), session.Ended);
+        }
+        catch (CommandException missing) when (missing.Code == ExitCode.NotFound)
+        {
+            VolumeView volume =
+                await session.Cluster.CallAsync(VolumeApi.Volume.For(volumes[0]), session.Ended);
+            if (volume.Standby is not null)
+            {
+                // The daemon is too old to have the route.
+                throw;
+            }
+
+            throw new CommandException(ExitCode.NotFound,
+                $"nothing was called off: volume {volume.Name} is not a standby",
+                volume.IsDemoted == true ? "it is the source, so run this command in its standby's cluster"
+                    : "if it was one, it has been promoted, and its source must not be made writable");
+        }
+
+        string name = string.Join(',', result.Volumes);
+        string text = result.WasSwitching
+            ? $"the switch is called off, and standby {name} goes on following"
+            : $"standby {name} is not switching, but an earlier switch may have failed or been called off";
+        return session.Answer(result.WasSwitching, result, AdminJson.Default.CancelledSwitch,
+            (_, output) => output.Say($"{text}. {StandbyRules.MayBeDemoted(result.Sources)}"));
+    }
+
     private static string[]? NamesOf(string? list) => list?.Split(',', StringSplitOptions.TrimEntries);
 
     private static string[] VolumesOf(string list) =>
@@ -234,7 +268,8 @@ internal sealed class StandbyCommands(CompletionNames names)
         using var wait = new CommandWait(session);
         PromotionView result = await wait.LimitAsync(
             ended => session.Cluster.CallAsync(StandbyApi.PromoteStandby.For(name), new(isForced), ended),
-            () => "the switch goes on, see 'qublk standby list'");
+            () => isForced ? "the promotion goes on, see 'qublk standby list'"
+                : $"the switch goes on; to call it off, use 'qublk job cancel --switch {name}'");
         result = result.Job is not { } begun || wait.IsWaived ? result
             : result with { Job = await session.WatchAsync(wait, begun) };
         string volumes = Phrase.And(result.Volumes);

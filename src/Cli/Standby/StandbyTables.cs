@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Cli.Standby;
 
@@ -35,6 +36,20 @@ internal static class StandbyTables
         {
             output.Say($"the last round of standby {NameOf(standby)} failed: {standby.Problem}");
         }
+
+        Switches(standbys, output);
+    }
+
+    /// <summary>The standbys of some volumes, each group once.</summary>
+    public static StandbyView[] Among(IEnumerable<VolumeView> volumes) =>
+        [.. volumes.Where(one => one.Standby?.Volumes[0] == one.Name).Select(one => one.Standby!)];
+
+    public static void Switches(IEnumerable<StandbyView> standbys, Output output)
+    {
+        foreach (StandbyView standby in standbys.Where(one => one.IsSwitching == true))
+        {
+            output.Say(StandbyRules.Switching(NameOf(standby)));
+        }
     }
 
     private static string StateOf(StandbyView standby) => standby switch
@@ -49,8 +64,7 @@ internal static class StandbyTables
     /// <summary>The part of the cluster's status.</summary>
     public static void Status(IReadOnlyList<VolumeView> volumes, Output output)
     {
-        if (volumes.Where(one => one.Standby?.Volumes[0] == one.Name).Select(one => one.Standby!).ToArray()
-            is [_, ..] standbys)
+        if (Among(volumes) is [_, ..] standbys)
         {
             output.Say("");
             List(standbys, output);

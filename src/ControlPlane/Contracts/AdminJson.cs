@@ -99,6 +99,7 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(IReadOnlyList<StandbyView>))]
 [JsonSerializable(typeof(PromotionRequest))]
 [JsonSerializable(typeof(PromotionView))]
+[JsonSerializable(typeof(CancelledSwitch))]
 [JsonSerializable(typeof(SourceRequest))]
 [JsonSerializable(typeof(IReadOnlyList<SourceView>))]
 [JsonSerializable(typeof(IReadOnlyList<ReadingView>))]

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Text.Json;
 using static Ublk.ControlPlane.Contracts.PathParameter;
 
@@ -24,6 +25,15 @@ internal static class ClusterApi
             IsTraced = false,
             EndsAtStop = true,
         };
+
+    /// <summary>Cancel a job</summary>
+    /// <remarks>
+    /// The job ends as failed, with exit code 1 and a text that begins with "cancelled" and says what stays.
+    /// Its unfinished new replicas are removed in the background. A job that has ended is not changed.
+    /// </remarks>
+    /// <value>The job, which has ended</value>
+    public static Endpoint<Nothing, JobView> CancelJob { get; } =
+        new($"POST /v1/jobs/{JobId}/cancel") { Status = HttpStatusCode.OK };
 
     /// <summary>
     /// Get the metadata's versions once its revision is above the given one, or after some seconds

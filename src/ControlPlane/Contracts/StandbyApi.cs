@@ -30,6 +30,12 @@ internal static class StandbyApi
     public static Endpoint<PromotionRequest, PromotionView> PromoteStandby { get; } =
         new($"POST /v1/standbys/{VolumeName}/promote");
 
+    /// <summary>Call off a standby's planned switch; refused once the standby is promoted</summary>
+    /// <remarks>The source is not contacted. If the switch has made it read-only, it stays so.</remarks>
+    /// <value>The standby, which goes on following</value>
+    public static Endpoint<Nothing, CancelledSwitch> CancelSwitch { get; } =
+        new($"POST /v1/standbys/{VolumeName}/cancel-switch");
+
     /// <summary>Delete a standby, with its volumes and their snapshots</summary>
     /// <value>The standby is deleted</value>
     public static Endpoint<Nothing, Nothing> DeleteStandby { get; } =

@@ -140,10 +140,17 @@ internal sealed record StandbyView
             IsBehind = standby.Policy.IsBehind(age), IsReceiving = standby.IsReceiving,
             Diverged = volumes.Select(one => one.Readable(standby.Diverged, state)).Max(one => one?.Name),
             Fallback = standby.WholeStateIn(state) is { IsFallback: true } own ? own.Name : null,
-            IsSwitching = standby.IsSwitching ? true : null, Problem = standby.Problem,
+            IsSwitching = standby.IsSwitching ? true : null, Problem = standby.Failure(),
         };
     }
 }
+
+/// <summary>A standby that is not switching any more.</summary>
+/// <param name="Volumes">The names of its volumes.</param>
+/// <param name="Sources">The names that their sources had at the beginning. They may be read-only.</param>
+/// <param name="WasSwitching">Whether a switch was under way.</param>
+internal sealed record CancelledSwitch(
+    IReadOnlyList<string> Volumes, IReadOnlyList<string> Sources, bool WasSwitching);
 
 /// <summary>A request to promote a standby.</summary>
 /// <param name="IsForced">

@@ -21,6 +21,10 @@ internal static partial class FindingCode
     /// <remarks>The cluster tries again. The finding names the cause.</remarks>
     public const string StandbyFailed = "standby-failed";
 
+    /// <summary>A planned switch is fetching the source's last writes, to promote the standby.</summary>
+    /// <remarks>Wait for it, or call it off with <c>qublk job cancel --switch VOLUME</c>.</remarks>
+    public const string StandbySwitching = "standby-switching";
+
     /// <summary>A snapshot keeps writes that the standby's source does not have.</summary>
     /// <remarks>Clone the snapshot to save what you need, and then delete it.</remarks>
     public const string StandbyDiverged = "standby-diverged";

@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Explain;
 
@@ -14,6 +15,12 @@ internal static class StandbyCauses
         if (s.Facts.View.Standby is not { } standby)
         {
             yield break;
+        }
+
+        if (standby.IsSwitching == true)
+        {
+            yield return Findings.Of(
+                FindingCode.StandbySwitching, Severity.Note, $"{StandbyRules.Switching(s.Volume)}.", null);
         }
 
         string has = standby.AgeSeconds is { } age

@@ -85,7 +85,7 @@ internal sealed record StandbyRecord
     /// <summary>The snapshot with what its volumes had before they began to follow; null for none.</summary>
     public string? Diverged { get; init; }
 
-    /// <summary>Why the last round has failed; null if it has not.</summary>
+    /// <summary>Why the last round has failed, or a switch was given up; null for neither.</summary>
     public string? Problem { get; init; }
 
     /// <summary>Revision of the last change. It also names the round that may write.</summary>

@@ -11,6 +11,9 @@ internal static class StandbyRules
     /// <summary>The <see cref="VolumeRecord.Successor"/> if an older program does not name it.</summary>
     public const string UnnamedSuccessor = "unnamed";
 
+    public const string CalledOff = "the switch was called off";
+
+    private const string NoSwitch = "it did not switch: ", Earlier = ". An earlier round failed: ";
     private const string PointPrefix = "point", FallbackPrefix = "point-before";
     private const string WasDemoted = "was demoted for";
     private const int MostKept = 200;
@@ -135,6 +138,32 @@ internal static class StandbyRules
         (problem.Contains("not enough space", StringComparison.OrdinalIgnoreCase) ||
             problem.Contains("no space", StringComparison.Ordinal) ||
             problem.Contains("no room", StringComparison.Ordinal));
+
+    /// <summary>Ends a switch, and is no failure. The metadata ends a switch only with a problem.</summary>
+    public static ChangeStandby GiveUpSwitch(this StandbyRecord standby, string why) =>
+        new(standby.Id, standby.Version)
+        {
+            Problem = NoSwitch + why + (standby.Failure() is { } failure ? Earlier + failure : ""),
+        };
+
+    /// <summary>The reason given to <see cref="GiveUpSwitch"/>, until the next round has ended.</summary>
+    public static string? WhyNoSwitch(this StandbyRecord standby) =>
+        standby.Problem?.StartsWith(NoSwitch, StringComparison.Ordinal) == true
+            ? standby.Problem[NoSwitch.Length..].Split(Earlier)[0] : null;
+
+    /// <summary>Why it cannot follow its source; null if it can.</summary>
+    public static string? Failure(this StandbyRecord standby) =>
+        standby.WhyNoSwitch() is null ? standby.Problem
+            : standby.Problem!.Split(Earlier, 2).ElementAtOrDefault(1);
+
+    /// <summary>Asking the source would not give certainty: a demotion may still be on its way.</summary>
+    public static string MayBeDemoted(IEnumerable<string> sources) =>
+        "Its source may be read-only now. Unless another standby has taken its place, make it writable " +
+        $"with 'qublk standby promote {string.Join(',', sources)} --force' in the source cluster, not here";
+
+    public static string Switching(string volume) =>
+        $"a planned switch to standby {volume} is under way, which makes its source read-only; to call it " +
+        $"off, use 'qublk job cancel --switch {volume}'";
 
     public static string NoPoint(string volume) =>
         $"standby {volume} has no recovery point; see 'qublk volume explain {volume}'";

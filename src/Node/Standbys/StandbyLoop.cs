@@ -103,7 +103,7 @@ internal sealed partial class StandbyLoop(
             }
 
             await running;
-            if (standby is { Problem: not null, IsSwitching: false })
+            if (standby.Failure() is not null && !standby.IsSwitching)
             {
                 Tell(standby, "standby-resumed", "follows its source again");
             }
@@ -115,7 +115,7 @@ internal sealed partial class StandbyLoop(
                 Failed(_cluster.Log, failure);
             }
 
-            await RecordAsync(standby, round?.Version ?? standby.Version, failure.Message, over)
+            await RecordAsync(standby, round?.Version ?? standby.Version, failure, over)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
         catch (Exception)
@@ -126,8 +126,16 @@ internal sealed partial class StandbyLoop(
 
     // The new version also ends a pull that is still running.
     private async Task RecordAsync(
-        StandbyRecord standby, ulong version, string problem, CancellationToken over)
+        StandbyRecord standby, ulong version, Exception failure, CancellationToken over)
     {
+        string problem = failure.Message;
+        if (standby.IsSwitching && ExitCodes.Of(failure) == ExitCode.Busy)
+        {
+            // The next round shows whether more than the switch is refused.
+            _ = await _cluster.ExecuteAsync(standby.GiveUpSwitch(problem) with { Version = version }, over);
+            return;
+        }
+
         if (version == standby.Version && !standby.IsSwitching &&
             standby.Problem == ScheduleRules.Fitted(problem))
         {
@@ -135,7 +143,7 @@ internal sealed partial class StandbyLoop(
         }
 
         _ = await _cluster.ExecuteAsync(new ChangeStandby(standby.Id, version) { Problem = problem }, over);
-        if (standby.Problem is null)
+        if (standby.Failure() is null)
         {
             Tell(standby, "standby-failed", $"cannot follow its source, and tries again: {problem}");
         }
@@ -155,6 +163,7 @@ internal sealed partial class StandbyLoop(
     {
         /// <summary>Whether an operator has changed or ended the standby since.</summary>
         public bool IsOutdatedBy(StandbyRecord? now) => now is null || now.Policy != Standby.Policy ||
-            now.Access != Standby.Access || (now.IsSwitching && !Standby.IsSwitching);
+            now.Access != Standby.Access || (now.IsSwitching && !Standby.IsSwitching) ||
+            (Standby.IsSwitching && !now.IsSwitching && now.WhyNoSwitch() == StandbyRules.CalledOff);
     }
 }

@@ -20,6 +20,7 @@ internal sealed class StandbyService(
         routes.Map(StandbyApi.SetStandby, (call, settings) => SetAsync(call.Volume, settings, call.Ended));
         routes.Map(
             StandbyApi.PromoteStandby, (call, request) => PromoteAsync(call.Volume, request, call.Ended));
+        routes.Map(StandbyApi.CancelSwitch, call => CancelSwitchAsync(call.Volume, call.Ended));
         routes.Map(StandbyApi.DeleteStandby, call => DeleteAsync(call.Volume, call.Ended));
     }
 
@@ -35,6 +36,20 @@ internal sealed class StandbyService(
         }
 
         return standby.IsSwitching ? null : new(standby.Id, standby.Version) { Switches = true };
+    }
+
+    private static string ReasonOf(StandbyRecord standby, string volume)
+    {
+        string source = StandbyRules.MayBeDemoted(standby.Members.Select(member => member.SourceName));
+        return standby.WhyNoSwitch() switch
+        {
+            StandbyRules.CalledOff => $"{StandbyRules.CalledOff}. {source}",
+            { } refusal => refusal,
+            _ when standby.Problem is null => $"the switch has failed or was called off. {source}",
+            _ when StandbyRules.IsRefusalOfDemoted(standby.Problem) => standby.Problem,
+            _ => $"{standby.Problem}. If the source is lost, take the newest point: " +
+                $"qublk standby promote {volume} --force",
+        };
     }
 
     private async Task<IReadOnlyList<StandbyView>> ListAsync(CancellationToken ended)
@@ -225,11 +240,8 @@ internal sealed class StandbyService(
         {
             if (!now.IsSwitching)
             {
-                string advice = StandbyRules.IsRefusalOfDemoted(now.Problem) ? ""
-                    : $". If the source is lost, take the newest point: qublk standby promote {volume} " +
-                        "--force";
                 throw new CommandException(ExitCode.Failure,
-                    $"standby {volume} was not promoted, and goes on following: {now.Problem}{advice}");
+                    $"standby {volume} was not promoted, and goes on following: {ReasonOf(now, volume)}");
             }
 
             state = await _cluster.Metadata.ChangedAsync(state.Revision, ended);
@@ -238,6 +250,15 @@ internal sealed class StandbyService(
         VolumeRecord[] volumes = standby.VolumesIn(state);
         return volumes.All(one => one?.Common is not null) ? volumes
             : throw new CommandException(ExitCode.NotFound, $"standby {volume} was deleted meanwhile");
+    }
+
+    // This and the round's promotion both name the standby's version, so only one of them takes effect.
+    private async Task<CancelledSwitch> CancelSwitchAsync(string volume, CancellationToken ended)
+    {
+        StandbyRecord before = await UpdateAsync(
+            volume, now => now.IsSwitching ? now.GiveUpSwitch(StandbyRules.CalledOff) : null, ended);
+        StandbyView view = ViewOf(volume);
+        return new CancelledSwitch(view.Volumes, view.Sources, before.IsSwitching);
     }
 
     private async Task DeleteAsync(string volume, CancellationToken ended)

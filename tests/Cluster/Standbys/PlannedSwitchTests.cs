@@ -1,4 +1,5 @@
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Findings;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
@@ -14,6 +15,53 @@ public sealed class PlannedSwitchTests
     [Fact]
     public Task ASwitchFailsIfAnOlderSourceIsTakenBack() => SmallSites.RunAsync(
         TakeBackAsync, async both => both.Alpha.Program = await ReleasedProgram.CommandAsync("788a804"));
+
+    [Fact]
+    public Task ASwitchIsCalledOffWithoutItsSource() => SmallSites.RunAsync(async (a, b) =>
+    {
+        const string Cancel = "job cancel --switch db", Free = "standby promote db --force";
+        _ = await a.CreateFullAsync("db", 8, seed: 1);
+        (await b.FollowAsync(a, "db", "--wait")).Done();
+        await b.DoAsync("standby", "set", "db", "--limit-bandwidth", "128K");
+        _ = await a.RewriteAsync("db", 8, seed: 2);
+        Task<Outcome> switching = b.AskAsync("standby", "promote", "db");
+        await b.UntilHalfWrittenAsync();
+        (await a.TypeAsync(Cancel)).Refused(5, "in its standby's cluster");
+
+        a.Freeze();
+        await b.TellsAsync("db", "standby-switching");
+        Assert.Contains(Cancel, (await b.DoAsync("standby", "list")).Output);
+        Assert.Contains(Cancel, (await b.DoAsync("job", "list")).Output);
+        Assert.Contains(Free, (await b.TypeAsync(Cancel)).Done().Output);
+        (await switching).Refused(1, "the switch was called off", Free);
+        Assert.False((await b.TypeAsync($"{Cancel} --json")).Changed());
+        a.Thaw();
+
+        (await a.AskAsync("volume", "attach", "db", "--nbd")).Refused(6, "is read-only");
+        (await a.TypeAsync($"{Free} --yes")).Done();
+        byte[] newest = await a.RewriteAsync("db", 1, seed: 3);
+        await b.DoAsync("standby", "set", "db", "--limit-bandwidth", "none");
+        await b.DoAsync("standby", "promote", "db");
+        AreSame(newest, await b.BytesAsync("db"));
+        (await b.TypeAsync(Cancel)).Refused(5, "has been promoted");
+    });
+
+    [Fact]
+    public Task ARefusedSwitchIsNoFailure() => SmallSites.RunAsync(async (a, b) =>
+    {
+        _ = await a.CreateFullAsync("db", 1, seed: 1);
+        await a.DoAsync("volume", "attach", "db", "--nbd");
+        (await b.FollowAsync(a, "db", "--wait")).Done();
+        Outcome refused = (await b.AskAsync("standby", "promote", "db")).Refused(1, "volume db is attached");
+        Assert.DoesNotContain("--force", refused.Error);
+        Assert.Null((await TwoSites.StandbyAsync(b)).Member("problem"));
+        Assert.DoesNotContain(
+            "standby-failed", (await b.TypeAsync("events --since 1h --json")).Done().Output);
+
+        await a.KillAsync();
+        (await b.AskAsync("standby", "promote", "db")).Refused(1, "If the source is lost");
+        Assert.NotNull((await TwoSites.StandbyAsync(b)).Member("problem"));
+    });
 
     [Fact]
     public Task ASourceHasOnlyOneSuccessor() => SmallSites.RunAsync(async (a, b) =>

@@ -46,7 +46,7 @@ public sealed class SiteManualTests
 
         // A planned switch brings the last writes, and the next way back keeps no snapshot.
         (await b.FillAsync("db", 1, seed: 4)).CopyTo(second, 0);
-        (await a.AskAsync("standby", "promote", "db")).Refused(1, "volume db is attached", "--force");
+        (await a.AskAsync("standby", "promote", "db")).Refused(1, "volume db is attached");
         Assert.DoesNotContain("may have writes", await TypeAsync(sites));
         AreSame(second, await a.BytesAsync("db"));
         Assert.Empty(_blocks);
@@ -62,6 +62,7 @@ public sealed class SiteManualTests
             TestNode node = (line.Split("# in ")[1][0] == 'A' ? sites.A : sites.B).Alpha;
             string command = line.Split('#')[0].Replace("--ublk", "--nbd", StringComparison.Ordinal)
                 .Replace("--force", "--force --yes", StringComparison.Ordinal)
+                .Replace("e2fsck -fp db.img", "test -s db.img", StringComparison.Ordinal)
                 .Replace("e2fsck -fp", "nbdinfo --size", StringComparison.Ordinal)
                 .Replace(" || [ $? = 1 ]", "", StringComparison.Ordinal);
             Outcome outcome = (await Qublk.ProgramAsync(

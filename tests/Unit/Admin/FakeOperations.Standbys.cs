@@ -19,6 +19,8 @@ internal sealed partial class FakeOperations
         routes.Map(StandbyApi.SetStandby, (call, _) => DoAsync($"set standby {call.Volume}", standby, call));
         routes.Map(StandbyApi.PromoteStandby,
             (call, _) => DoAsync($"promote {call.Volume}", new PromotionView(standby.Volumes), call));
+        routes.Map(StandbyApi.CancelSwitch, call => DoAsync(
+            $"cancel switch {call.Volume}", new CancelledSwitch(["db", "log"], ["a", "b"], true), call));
         routes.Map(StandbyApi.DeleteStandby, call => DoAsync($"delete standby {call.Volume}", true, call));
         routes.Map(SourceApi.Sources, call => NoneAsync<SourceView>("sources", call));
         routes.Map(SourceApi.CutSources, (call, _) => NoneAsync<ReadingView>("cut sources", call));

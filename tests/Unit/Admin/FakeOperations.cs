@@ -89,6 +89,7 @@ internal sealed partial class FakeOperations
         routes.Map(
             NodeApi.UncordonNode, call => DoAsync($"cordon {call.Node} False", Cluster.Nodes[0], call));
         routes.Map(ClusterApi.Job, call => DoAsync($"job {call[JobId]} {call.After ?? 0}", NextJob(), call));
+        routes.Map(ClusterApi.CancelJob, call => DoAsync($"cancel {call[JobId]}", NextJob(), call));
         routes.Map(
             ClusterApi.Watch, call => DoAsync($"watch {call.After}", new WatchView(7, true, [], []), call));
         routes.MapStream(ClusterApi.Events, EventsAsync);

@@ -1,11 +1,12 @@
 using System.Text.Json;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Tests.Unit.Remote;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Admin;
 
-/// <summary>'qublk job list', and 'qublk job ID' beside it.</summary>
+/// <summary>'qublk job list' and 'qublk job cancel', and 'qublk job ID' beside them.</summary>
 public sealed class JobCommandTests
 {
     [Fact]
@@ -48,12 +49,48 @@ public sealed class JobCommandTests
     }
 
     [Theory]
+    [InlineData(true, "cancelled; all stays", true)]
+    [InlineData(false, "cancelled; all stays", false)]
+    [InlineData(true, "the disk is full", false)]
+    public async Task CancellingSucceedsAndSaysHowTheJobEnded(bool wasRunning, string text, bool isChanged)
+    {
+        await using AdminHost host = await AdminHost.StartAsync();
+        JobView ended = Samples.Job(2, JobStage.Failed) with { Step = text, ExitCode = 1 };
+        JobView before = wasRunning ? Samples.Job(1, JobStage.Running) : ended;
+        host.Operations.Jobs.Clear();
+        Array.ForEach([before, ended, before, ended], host.Operations.Jobs.Enqueue);
+        Assert.Equal(
+            new(0, $"job 4 (scrub of web){(isChanged ? "" : " had already ended")}: {text}", ""),
+            await host.RunAsync("job cancel 4"));
+        Assert.Equal("cancel 4", host.Operations.Calls[^1]);
+        JsonElement json = JsonElement.Parse((await host.RunAsync("job cancel 4 --json --wait")).Output);
+        Assert.Equal(isChanged, json.GetProperty("changed").GetBoolean());
+    }
+
+    [Fact]
+    public async Task CallingASwitchOffNamesAllSources()
+    {
+        await using AdminHost host = await AdminHost.StartAsync();
+        CommandResult run = await host.RunAsync("job cancel --switch log");
+        Assert.Equal((0, "cancel switch log"), (run.Code, host.Operations.Calls[^1]));
+        Assert.Contains("promote a,b --force' in the source cluster", run.Output, StringComparison.Ordinal);
+    }
+
+    [Theory]
     [InlineData("job", "Required argument 'ID' missing for command: 'job' (see 'qublk job --help')")]
     [InlineData("job x", "Cannot parse argument 'x'")]
     [InlineData("job 1 2", "Unrecognized command or argument '2'")]
     [InlineData("job 4 --wait --no-wait", "--wait and --no-wait exclude each other")]
     [InlineData("job 4 list", "give either a job's ID or 'list'")]
     [InlineData("job list 4", "Unrecognized command or argument '4'")]
+    [InlineData("job --wait list", "--wait does not apply to 'list'")]
+    [InlineData("job --timeout 1m list", "--timeout does not apply to 'list'")]
+    [InlineData("job cancel", "give either a job's ID or --switch VOLUME")]
+    [InlineData("job cancel 4 --switch db", "give either a job's ID or --switch VOLUME")]
+    [InlineData("job cancel db", "Cannot parse argument 'db'")]
+    [InlineData("job cancel 4 5", "Unrecognized command or argument '5'")]
+    [InlineData("job 4 cancel", "give the job's ID after 'cancel'")]
+    [InlineData("job 4 cancel 5", "give the job's ID after 'cancel'")]
     public async Task WrongUseIsRefused(string line, string text)
     {
         await using AdminHost host = AdminHost.Alone();

@@ -32,6 +32,7 @@ internal static partial class ExplanationRules
         Verb($"qublk volume attach {Name} --node {Name}( --ublk)?( --nbd( /[^ ]+| '[^']+')?)?( --takeover)?"),
         Verb($"qublk snapshot (list {Name}|rollback {Name}@{Name})"),
         Verb($"qublk standby (list|create {Name} --from ACCESS|promote {Name}( --force)?)"),
+        Verb($"qublk job cancel --switch {Name}"),
         Verb("qublk replica check (/[^ ]+|'[^']+')"),
     ];
 

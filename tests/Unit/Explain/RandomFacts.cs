@@ -92,6 +92,7 @@ internal sealed class RandomFacts(int[] choices)
             {
                 IsBehind = Among(false, true), AgeSeconds = Among<double?>(40, null),
                 Problem = Among(null, "the link is\ndown"), Diverged = Among(null, "diverged-1"),
+                IsSwitching = Among<bool?>(null, true),
             },
         },
     };

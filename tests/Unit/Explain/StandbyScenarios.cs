@@ -18,6 +18,7 @@ internal static class StandbyScenarios
     [
         new("standby", "detached", With(Following)),
         new("standby-failed", "detached", With(Following with { Problem = "the link is down" })),
+        new("standby-switching", "detached", With(Following with { IsSwitching = true })),
         new("standby-diverged", "degraded", With(Following with
         {
             Point = null, PointAt = null, AgeSeconds = null, IsBehind = true, Diverged = "diverged-1",

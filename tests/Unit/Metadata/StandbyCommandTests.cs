@@ -50,6 +50,38 @@ public sealed class StandbyCommandTests
         _world.Done(demote);
     }
 
+    [Theory]
+    [InlineData(0, null)]
+    [InlineData(1, "the link is down")]
+    [InlineData(2, null)]
+    public void ASwitchThatIsCalledOffTakesNoFurtherStep(int stepsDone, string? failure)
+    {
+        string id = _world.V.Id;
+        StandbyRecord Now() => _world.State.Standbys[0];
+        Func<ClusterCommand>[] steps =
+        [
+            () => new BeginRound(Id(5), Now().Version),
+            () => new EndRound(Id(5), Now().Version, new("last", 2), [new(2, "", "")]),
+            () => new PromoteStandby(Id(5), Now().Version, []),
+        ];
+        _world.Done(new DemoteVolumes([id]));
+        _world.Done(new BeginStandby(
+            new()
+            {
+                Id = Id(5), Access = "", SourceCluster = "", Policy = new(), Members = [new(id, id, "")],
+                Point = new("before", 1), IsReceiving = true, IsSwitching = true, Problem = failure,
+            },
+            [null]));
+        Array.ForEach(steps[..stepsDone], step => _world.Done(step()));
+
+        ClusterCommand next = steps[stepsDone]();
+        _world.Done(Now().GiveUpSwitch(StandbyRules.CalledOff));
+        _world.Not(CommandStatus.Conflict, "changed meanwhile", next);
+        Assert.False(Now().IsSwitching);
+        Assert.Equal(StandbyRules.CalledOff, Now().WhyNoSwitch());
+        Assert.Equal(failure, Now().Failure());
+    }
+
     private static NewSnapshot SnapshotOf(string volume) => new(volume, new()
     {
         Id = Id(6), Name = "before", Mark = "", TakenAt = default, SizeBytes = 0, Copies = [new(1, 1)],
