@@ -1,11 +1,14 @@
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Damage;
 using Ublk.Node.Hosting;
 using Ublk.Node.Operations;
+using Ublk.Node.Replicas;
 using Ublk.Node.Snapshots;
 using Ublk.Node.Snapshots.Scheduling;
 using Ublk.Node.Standbys;
+using Ublk.Node.Upkeep;
 
 namespace Ublk.Node;
 
@@ -25,6 +28,7 @@ internal sealed class ClusterServices
         _snapshots = new SnapshotService(cluster, time);
         Operations.Map(routes);
         _snapshots.Map(routes);
+        new CancelService(cluster, Operations.Jobs).Map(routes);
         new RollbackService(Operations, _snapshots, time).Map(routes);
         new ScheduleService(cluster, time).Map(routes);
         new FillService(Operations, time).Map(routes);
@@ -37,6 +41,16 @@ internal sealed class ClusterServices
 
     public ClusterOperations Operations { get; }
 
+    public static Decision PlanStep(Goal goal, DueStep due) => due.Step.Kind switch
+    {
+        JobStepKind.AddReplica or JobStepKind.RemoveReplica => new ReplicaPlan(goal, due).Next(),
+        JobStepKind.Scrub => new ScrubPlan(goal, due).Next(),
+        JobStepKind.Restore => new ScrubPlan(goal, due).After(SnapshotPlans.Restore(goal)),
+        JobStepKind.MoveVolume => NodePlans.MoveVolume(goal, due),
+        JobStepKind.StepAside => NodePlans.StepAside(goal, due),
+        _ => CatchUpPlan.Next(goal),
+    };
+
     /// <summary>Runs all loops from the node's start. The heartbeats end last.</summary>
     public async Task RunAsync()
     {
@@ -45,7 +59,9 @@ internal sealed class ClusterServices
         Task WatchAsync(string name, Task loop) => context.WatchAsync(name, loop, _ending);
         await using var control = new ControlLoop(Operations, context);
         await Task.WhenAll(
-            Operations.RunAsync(_host.Settings.OrphanLife, context, _ending),
+            WatchAsync("list of jobs", Operations.Jobs.FollowAsync(_ending)),
+            WatchAsync("planner", new PlannerLoop(Operations, PlanStep, time).RunAsync(_ending)),
+            WatchAsync("removal of orphans", Operations.Orphans.RunAsync(_host.Settings.OrphanLife, _ending)),
             WatchAsync("damage watch", new DamageWatch(Operations.Cluster, time).RunAsync(_ending)),
             WatchAsync("standby loop", new StandbyLoop(Operations, _snapshots, time).RunAsync(_ending)),
             WatchAsync("scheduler", ScheduleLoop.RunSnapshotsAsync(Operations.Cluster, _snapshots, _ending)));

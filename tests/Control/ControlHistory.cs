@@ -17,7 +17,7 @@ internal static class ControlHistory
     /// <summary>Runs it.</summary>
     /// <returns>What was done in it, equal for two runs of one seed.</returns>
     /// <exception cref="ControlHarmException">A controller has done harm.</exception>
-    public static (int Moves, int Rebuilds, ulong Revision, int MovesWithoutQuorum) Run(int seed)
+    public static (int Moves, ulong Revision, int MovesWithoutQuorum) Run(int seed)
     {
         var random = new Random(seed);
         var world = new ControlWorld(random, hasWitness: seed >= FirstWithWitness);
@@ -38,7 +38,7 @@ internal static class ControlHistory
 
         world.Judge.Settled();
         ControlJudge judge = world.Judge;
-        return (judge.Moves, judge.Rebuilds, world.Truth.Revision, judge.MovesWithoutQuorum);
+        return (judge.Moves, world.Truth.Revision, judge.MovesWithoutQuorum);
     }
 
     // The writer of the first volume dies repeatedly, for more than an hour.

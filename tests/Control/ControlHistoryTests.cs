@@ -15,11 +15,9 @@ public sealed class ControlHistoryTests
     // Seeds that expose mistakes that took many histories to find. The search starts there.
     private static readonly Dictionary<ControlMistake, int> s_met = new()
     {
-        [ControlMistake.MinorityDecides] = 498349, [ControlMistake.UnfinishedLeft] = 647,
         [ControlMistake.EpochNotCompared] = 570, [ControlMistake.RestartIsDeath] = 105,
         [ControlMistake.SuccessorReleased] = 61,
         [ControlMistake.WitnessChosen] = ControlHistory.FirstWithWitness + 173,
-        [ControlMistake.ExcludedIsForgotten] = ControlHistory.FirstWithWitness,
     };
 
     // Mistakes that hundreds of histories may miss; ClusterControllerTests covers them. They are searched for
@@ -31,13 +29,12 @@ public sealed class ControlHistoryTests
     public void NoHistoryEndsInHarm()
     {
         (int first, int count) = HistorySeeds.Choose(Seeds);
-        (int moves, int rebuilds) = (0, 0);
+        int moves = 0;
         for (int seed = first; seed < first + count; seed++)
         {
             try
             {
-                (int moved, int rebuilt, ulong _, int _) = ControlHistory.Run(seed);
-                (moves, rebuilds) = (moves + moved, rebuilds + rebuilt);
+                moves += ControlHistory.Run(seed).Moves;
             }
             catch (ControlHarmException harm)
             {
@@ -45,10 +42,10 @@ public sealed class ControlHistoryTests
             }
         }
 
-        // Histories without failovers and rebuilds would prove nothing. Other seeds may have few by chance.
+        // Histories without failovers would prove nothing. Other seeds may have few by chance.
         if (first == 1 && count >= Seeds)
         {
-            Assert.True(moves > Seeds && rebuilds > Seeds / 10, $"{moves}, {rebuilds}");
+            Assert.True(moves > Seeds, $"only {moves} failovers");
         }
     }
 
@@ -72,10 +69,6 @@ public sealed class ControlHistoryTests
         Assert.True(
             HistorySeeds.Fresh.HasValue || alone > Seeds, $"only {alone} failovers needed an exclusion");
     }
-
-    // Only other voters hear the host. Its last heartbeat to the leader calls a stale replica in sync.
-    [Fact]
-    public void AnOldHeartbeatStartsNoRebuild() => Assert.Null(TryFail(230529, ControlMistake.None));
 
     // The leader hears the host only through one voter, which is then cut off or restarts.
     [Theory]

@@ -16,9 +16,6 @@ internal sealed class ControlJudge(ControlWorld world)
     private readonly Dictionary<uint, Queue<(long AtMs, bool IsWell)>> _seen = [];
     private readonly Dictionary<uint, (long UpMs, long ActiveMs)> _last = [];
     private readonly Dictionary<string, List<long>> _moves = new(StringComparer.Ordinal);
-    private readonly Dictionary<(string, uint), long> _inSyncMs = [];
-    private readonly Dictionary<uint, long> _wellMs = [];
-    private readonly Dictionary<uint, long> _maintainedMs = [];
     private readonly HashSet<string> _shrunk = new(StringComparer.Ordinal);
     private long _lookedMs;
 
@@ -27,9 +24,6 @@ internal sealed class ControlJudge(ControlWorld world)
 
     /// <summary>How many of those moves needed an exclusion.</summary>
     public int MovesWithoutQuorum { get; private set; }
-
-    /// <summary>How many replica rebuilds were started.</summary>
-    public int Rebuilds { get; private set; }
 
     /// <summary>Records the state of each node.</summary>
     public void Look()
@@ -49,16 +43,6 @@ internal sealed class ControlJudge(ControlWorld world)
                 seen.Dequeue();
             }
 
-            if (seen.All(one => one.IsWell))
-            {
-                _wellMs[node.Id] = world.NowMs;
-            }
-
-            if (world.Truth.Node(node.Id)!.Maintenance is { } maintenance && !IsRecent(maintenance.SinceMs))
-            {
-                _maintainedMs[node.Id] = world.NowMs;
-            }
-
             (long upMs, long activeMs) = _last.GetValueOrDefault(node.Id);
             bool isActive = world.Truth.Node(node.Id)!.Standing == NodeStanding.Active &&
                 world.Truth.Node(node.Id)!.Maintenance is null;
@@ -76,11 +60,6 @@ internal sealed class ControlJudge(ControlWorld world)
             else if (_shrunk.Remove(volume.Name))
             {
                 _moves.Remove(volume.Name);
-            }
-
-            foreach (ReplicaRecord replica in volume.Replicas.Where(one => world.IsInSync(volume, one)))
-            {
-                _inSyncMs[(volume.Name, replica.Id)] = world.NowMs;
             }
         }
     }
@@ -133,29 +112,6 @@ internal sealed class ControlJudge(ControlWorld world)
         Require(often <= 9, $"{volume.Name} was attached elsewhere {often} times within an hour");
     }
 
-    /// <summary>A controller starts a rebuild, or finishes a change.</summary>
-    public void Rebuilt(ControlNode by, ControlAction action)
-    {
-        if (action is not RebuildAction { Replica: var replica })
-        {
-            return;
-        }
-
-        Rebuilds++;
-        VolumeRecord volume = by.View.Volume(action.Volume)!;
-        ReplicaRecord gone = volume.Replicas.First(one => one.Id == replica);
-        long awayMs = world.NowMs - _wellMs[gone.Node];
-        Require(awayMs > world.Options.RebuildMs / 2,
-            $"replica {replica} of {volume.Name} was given up after {awayMs} ms");
-        long sinceMs = world.NowMs - _maintainedMs.GetValueOrDefault(gone.Node, long.MinValue / 2);
-        Require(sinceMs > world.Options.RebuildMs / 3,
-            $"replica {replica} of {volume.Name} was given up {sinceMs} ms after its node's maintenance");
-        GroupRecord group = volume.Configuration.Group;
-        int inSync = group.Replicas.Count(one => one != replica &&
-            IsRecent(_inSyncMs.GetValueOrDefault((volume.Name, one), long.MinValue / 2)));
-        Require(inSync >= Needed(group), $"{volume.Name} was to lose a replica with {inSync} others in sync");
-    }
-
     /// <summary>All faults are over, and long enough ago.</summary>
     public void Settled()
     {
@@ -173,16 +129,6 @@ internal sealed class ControlJudge(ControlWorld world)
                 world.Truth.Node(node.Id)!.TakesData &&
                 (!attachment.IsDevice || node.HasDevices));
             Require(world.Node(attachment.Node).IsUp || !hasOther, $"{volume.Name} stays on a dead node");
-            if (!world.Node(attachment.Node).IsUp)
-            {
-                continue;
-            }
-
-            Require(volume.Configuration.Next is null, $"a change of {volume.Name} was left");
-            bool hasRoom = world.Nodes.Any(node => node.IsUp &&
-                world.Truth.Node(node.Id)!.TakesData &&
-                volume.Replicas.All(one => one.Node != node.Id));
-            Require(dead.Length == 0 || !hasRoom, $"{volume.Name} has a replica on a dead node");
         }
     }
 

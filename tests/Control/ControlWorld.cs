@@ -17,7 +17,6 @@ internal sealed class ControlWorld
 
     private readonly HashSet<(uint, uint)> _cuts = [];
     private readonly List<(long AtMs, ControlNode By, ControlAction? For, ClusterCommand Command)> _log = [];
-    private readonly List<RebuildJob> _jobs = [];
     private readonly Dictionary<(string, uint), long> _inSyncAtMs = [];
 
     // A proposal waits for a leader however long that takes, so it is judged by the time when it was due.
@@ -31,7 +30,7 @@ internal sealed class ControlWorld
     {
         Random = random;
         int count = random.Next(3, 7);
-        Options = new ControlOptions { RebuildMs = 120_000, UnfinishedMs = 20_000 };
+        Options = new ControlOptions();
         Nodes = [.. Enumerable.Range(1, count).Select(id => new ControlNode(
             (uint)id, Options, random.Next(-1000, 1000)) { HasDevices = random.Next(4) > 0 })];
         Truth = ClusterWorld.Of(count, hasWitness ? "c" : "").State;
@@ -118,8 +117,6 @@ internal sealed class ControlWorld
 
             Decide(node);
         }
-
-        _jobs.RemoveAll(job => !job.By.IsUp || job.Go());
     }
 
     /// <summary>A node proposes a metadata command, which is applied when possible.</summary>
@@ -286,13 +283,6 @@ internal sealed class ControlWorld
                     break;
                 case ReleaseAction release:
                     Propose(node, release.Command, action);
-                    break;
-                case ForgetAction forget:
-                    Propose(node, forget.Command, action);
-                    break;
-                default:
-                    Judge.Rebuilt(node, action);
-                    _jobs.Add(new RebuildJob(this, node, action));
                     break;
             }
         }

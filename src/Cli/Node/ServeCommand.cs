@@ -69,6 +69,7 @@ internal static class ServeCommand
             "attached elsewhere (default: 1.8s, a little less than a lease)"),
         Setting("status-timeout", "How long status, lists and metrics wait for another node: 0.1s to 2s " +
             "(default: 0.35s)"),
+        Setting("rebuild-slots", "How many replicas are copied to one disk at a time (default: 2)"),
         Setting("rebuild", "How long a node may be silent before its replicas are rebuilt elsewhere, or " +
             "'never' (default: 10m)"),
         Setting("orphans", "How long the files of a replica that was rebuilt elsewhere are kept, or " +

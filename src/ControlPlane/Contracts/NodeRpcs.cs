@@ -30,6 +30,9 @@ internal static class NodeRpcs
     public static Rpc<PeerScrubRequest, Nothing> Scrub { get; } =
         new("v1/volumes/scrub", s_json.PeerScrubRequest, s_json.Nothing) { Limit = s_long };
 
+    public static Rpc<PeerScrubRequest, Nothing> StopScrub { get; } =
+        new("v1/volumes/stop-scrub", s_json.PeerScrubRequest, s_json.Nothing);
+
     public static Rpc<PeerRenewRequest, PeerRenewResponse> Renew { get; } =
         new("v1/node/renew", s_json.PeerRenewRequest, s_json.PeerRenewResponse);
 }

@@ -225,6 +225,9 @@ internal sealed record AttachmentReport
 /// <param name="Reason">How it was lost, human-readable.</param>
 internal sealed record LostVolume(string Id, string Reason);
 
+/// <summary>Some work needs the temporary attachment of the volume with an ID.</summary>
+internal sealed record AttachmentHold(string Volume, string Holder);
+
 /// <summary>A node's status report.</summary>
 internal sealed record NodeReport
 {
@@ -275,6 +278,9 @@ internal sealed record NodeReport
 
     /// <summary>The progress of the jobs that this node carries out; null from an older release.</summary>
     public IReadOnlyList<JobProgressReport>? Jobs { get; init; }
+
+    /// <summary>Null from an older release.</summary>
+    public IReadOnlyList<AttachmentHold>? Holds { get; init; }
 
     /// <summary>Its level; 0 for a program without jobs, and null for one that only announces it.</summary>
     [JsonIgnore]

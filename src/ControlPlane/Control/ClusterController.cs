@@ -5,7 +5,7 @@ namespace Ublk.ControlPlane.Control;
 
 /// <summary>
 /// Keeps volumes available without an operator: fails over or releases a volume whose host is silent
-/// (<see cref="FailoverPolicy"/>), rebuilds the replicas of lost nodes, and finishes abandoned changes.
+/// (<see cref="FailoverPolicy"/>).
 /// Runs on every node, so that a new metadata leader already has the heartbeat history, but decides only on
 /// the leader. Safety does not depend on its state: two leaders, or a stale one, do no harm, because each
 /// change names the version it is based on, and the replicas decide which node writes. No threads, clocks or
@@ -16,8 +16,6 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     private readonly NodeWatch _watch = new(self, options);
     private readonly Dictionary<(string Volume, Type Kind), Work> _work = [];
     private readonly SortedDictionary<string, ControlNote> _told = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, (ulong Version, long SinceMs)> _changes =
-        new(StringComparer.Ordinal);
 
     // The nodes of whose silence this one has told. It tells of their return too, even if it leads no more.
     private readonly HashSet<uint> _missed = [];
@@ -85,7 +83,6 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         if (!moment.Leads || !_watch.IsSteady)
         {
             _told.Clear();
-            _changes.Clear();
             return _missed.Count == 0 ? ControlPlan.Empty : new ControlPlan([], ReturnsIn(moment));
         }
 
@@ -115,11 +112,6 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
     private ControlAction? NextAction(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
     {
-        if (volume.Standing == VolumeStanding.Deleting)
-        {
-            return Delete(moment, volume);
-        }
-
         if (volume is not { Standing: VolumeStanding.Ready, Attachment: { } attachment })
         {
             return null;
@@ -130,7 +122,13 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             return FailOver(moment, volume, notes);
         }
 
-        return Repair(moment, volume, notes);
+        if (_watch.BeatOf(attachment.Node)?.Volumes.Any(
+            one => one.Volume == volume.Name && one.IsServed) == true)
+        {
+            _ = _told.Remove(volume.Name);
+        }
+
+        return null;
     }
 
     // A note is about an attachment, and one about a waiting failover only while that waits.
@@ -142,17 +140,6 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         {
             _ = _told.Remove(volume.Name);
         }
-    }
-
-    // Resumes a deletion that could not remove all replicas at the time. Overtaking a slow one does no harm.
-    private DeleteAction? Delete(ControlMoment moment, VolumeRecord volume)
-    {
-        bool canBe = volume.Replicas.All(replica => _watch.IsThere(replica.Node, moment.NowMs) ||
-            moment.State.Node(replica.Node) is null); // Removed, and its replica with it.
-        return IsLeft(volume, moment.NowMs, options.RetryMs) && canBe &&
-            IsFree<DeleteAction>(volume, moment.NowMs)
-            ? new DeleteAction(volume.Name, $"the deletion of volume {volume.Name} was left unfinished")
-            : null;
     }
 
     private void NoteSilence(NodeRecord node, long nowMs, List<ControlNote> notes)
@@ -239,118 +226,6 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         {
             HeardMs = _watch.HeardMs(attachment.Node),
         };
-    }
-
-    // The volume's host is reachable, so its replicas can be repaired.
-    private ControlAction? Repair(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
-    {
-        HeldVolume? held = _watch.BeatOf(volume.Attachment!.Node)?.Volumes
-            .FirstOrDefault(one => one.Volume == volume.Name);
-        if (held is not { IsServed: true })
-        {
-            return null;
-        }
-
-        ConfigurationRecord configuration = volume.Configuration;
-        bool isSettled = volume.InForce == configuration.Number && configuration.Next is null;
-        if (!isSettled)
-        {
-            return IsLeft(volume, moment.NowMs, options.UnfinishedMs) &&
-                IsFree<RebuildAction>(volume, moment.NowMs) && IsFree<FinishAction>(volume, moment.NowMs)
-                ? new FinishAction(volume.Name, $"a change of volume {volume.Name} was left unfinished")
-                : null;
-        }
-
-        _ = _changes.Remove(volume.Name);
-        ReplicaRecord[] lost = [.. volume.Replicas.Where(
-            replica => _watch.IsLost(replica.Node, moment.NowMs))];
-        return lost.Length == 0 ? Quiet(volume) : GiveUp(moment, volume, held, lost, notes);
-    }
-
-    private ControlAction? GiveUp(
-        ControlMoment moment, VolumeRecord volume, HeldVolume held, ReplicaRecord[] lost,
-        List<ControlNote> notes)
-    {
-        GroupRecord group = volume.Configuration.Group;
-        string NameOf(uint node) => moment.State.Node(node)?.Name ?? $"{node}";
-        if (lost.FirstOrDefault(one => !volume.IsWanted(one.Id)) is { } learner)
-        {
-            // Includes a replica under construction: its rebuild notices and restarts on another node.
-            return !IsFree<ForgetAction>(volume, moment.NowMs) ? null : new ForgetAction(volume.Name,
-                $"replica {learner.Id} of volume {volume.Name} on node {NameOf(learner.Node)} does not " +
-                "vote, and the node is gone", new DropReplica(volume.Name, volume.Version, learner.Id));
-        }
-
-        if (!IsFree<RebuildAction>(volume, moment.NowMs))
-        {
-            return null;
-        }
-
-        ReplicaRecord gone = lost.MinBy(one => volume.IsExcluded(one.Id))!;
-        string what = $"node {NameOf(gone.Node)} is gone with replica {gone.Id} of volume {volume.Name}";
-        int inSync = volume.Replicas.Count(one => one.Id != gone.Id && group.Replicas.Contains(one.Id) &&
-            held.InSync.Contains(one.Place));
-        int needed = WriterNeeds.Of(group);
-        bool hasRoom = moment.State.Nodes.Any(node => node.TakesReplicas &&
-            _watch.IsThere(node.Id, moment.NowMs) && volume.Replicas.All(one => one.Node != node.Id));
-        bool isBegun = volume.Replicas.Any(one => !volume.IsWanted(one.Id));
-        string? problem = ObstacleToRebuild(volume, inSync, needed, hasRoom || isBegun, moment.NowMs);
-        Tell(volume.Name, new ControlNote(
-            problem is null ? "rebuild" : "rebuild-waits", volume.Name,
-            $"{what}; {problem ?? "the replica is being rebuilt on another node"}"), notes);
-        return problem is null ? new RebuildAction(volume.Name, what, gone.Id) : null;
-    }
-
-    private string? ObstacleToRebuild(VolumeRecord volume, int inSync, int needed, bool hasPlace, long nowMs)
-    {
-        if (inSync < needed)
-        {
-            return $"the rebuild waits until {needed} other replicas are in sync";
-        }
-
-        // An old heartbeat may call a stale replica in sync.
-        if (!_watch.IsThere(volume.Attachment!.Node, nowMs))
-        {
-            return "the rebuild waits until the metadata leader hears from the volume's host; " +
-                "check the network between them";
-        }
-
-        if (volume.IsInDoubt())
-        {
-            return "the rebuild waits, because that replica may have the only correct data";
-        }
-
-        if (!hasPlace)
-        {
-            return "no other node is available for the replica";
-        }
-
-        if (_work.Count(pair => pair.Value.IsRunning && pair.Key.Kind == typeof(RebuildAction)) >=
-            options.MaxRebuilds)
-        {
-            return "other replicas are being rebuilt first";
-        }
-
-        return null;
-    }
-
-    // Each step of a change raises the record's version, so an unchanged version means no progress.
-    private bool IsLeft(VolumeRecord volume, long nowMs, int limitMs)
-    {
-        if (!_changes.TryGetValue(volume.Name, out (ulong Version, long SinceMs) last) ||
-            last.Version != volume.Version)
-        {
-            _changes[volume.Name] = (volume.Version, nowMs);
-            return false;
-        }
-
-        return nowMs - last.SinceMs >= limitMs;
-    }
-
-    private ControlAction? Quiet(VolumeRecord volume)
-    {
-        _ = _told.Remove(volume.Name);
-        return null;
     }
 
     private void Tell(string subject, ControlNote note, List<ControlNote> notes)

@@ -19,21 +19,6 @@ internal sealed record TakeOverAction(string Volume, string Reason, AttachVolume
 internal sealed record ReleaseAction(string Volume, string Reason, ReleaseVolume Command)
     : ControlAction(Volume, Reason);
 
-/// <summary>Drop a non-voting replica from the metadata.</summary>
-/// <param name="Command">The metadata command; it names the version it is based on.</param>
-internal sealed record ForgetAction(string Volume, string Reason, DropReplica Command)
-    : ControlAction(Volume, Reason);
-
-/// <summary>Replace a replica with a new one on another node.</summary>
-internal sealed record RebuildAction(string Volume, string Reason, uint Replica)
-    : ControlAction(Volume, Reason);
-
-/// <summary>Finish an abandoned change of the voting replicas.</summary>
-internal sealed record FinishAction(string Volume, string Reason) : ControlAction(Volume, Reason);
-
-/// <summary>Finish the interrupted deletion of a volume.</summary>
-internal sealed record DeleteAction(string Volume, string Reason) : ControlAction(Volume, Reason);
-
 /// <summary>The input to one decision of the controller.</summary>
 /// <param name="State">The newest cluster state known to this node.</param>
 /// <param name="Voters">Node numbers of the metadata voters.</param>

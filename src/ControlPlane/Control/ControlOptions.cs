@@ -31,12 +31,12 @@ internal sealed record ControlOptions
     /// <summary>How long a node may be down before its replicas are rebuilt elsewhere; 0 for never.</summary>
     public long RebuildMs { get; init; } = 600_000;
 
-    /// <summary>How long a change of a volume may stall before the controller resumes it.</summary>
-    public int UnfinishedMs { get; init; } = 60_000;
-
     /// <summary>Delay before a failed action is retried.</summary>
     public int RetryMs { get; init; } = 2000;
 
-    /// <summary>Maximum concurrent rebuilds: each copy uses network bandwidth.</summary>
-    public int MaxRebuilds { get; init; } = 2;
+    /// <summary>How many copies a disk receives at a time.</summary>
+    public int RebuildSlots { get; init; } = 2;
+
+    /// <summary>How long work that has begun may stand still before it is given up.</summary>
+    public long PatienceMs => RebuildMs is > 0 and < 600_000 ? RebuildMs : 600_000;
 }

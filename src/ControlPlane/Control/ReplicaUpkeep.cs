@@ -5,30 +5,23 @@ namespace Ublk.ControlPlane.Control;
 
 /// <summary>One change of a volume's replicas: one leaves, one is added, or both.</summary>
 /// <param name="What">Names it in the title of its job.</param>
-/// <param name="Node">The node of the new replica; null if none is added.</param>
-/// <param name="WriteQuorum">The write quorum afterwards; 0 leaves that of a replacement as it is.</param>
-internal sealed record UpkeepStep(string What, ReplicaRecord? Leaving, uint? Node, int WriteQuorum = 0)
-{
-    /// <inheritdoc cref="JobStep.IsLeavingLost"/>
-    public bool IsLeavingLost { get; init; }
-}
+/// <param name="Obstacle">Why it may not begin now; null if it may.</param>
+internal sealed record UpkeepStep(string What, JobStep Step, string? Obstacle = null);
 
 /// <summary>
-/// Decides the next step towards the replicas that a volume should have. It never takes a replica with
-/// snapshots from a disk that works, and never leaves fewer sound replicas than are wanted. No I/O.
+/// Lists the changes that bring a volume closer to the replicas that it should have. No I/O.
 /// </summary>
-/// <param name="rooms">The disks of the nodes that answer.</param>
-internal sealed class ReplicaUpkeep(
-    ClusterState state, IReadOnlyList<NodeCapacity> rooms, VolumeRecord volume, VolumeView view)
+internal sealed class ReplicaUpkeep(ClusterState state, VolumeRecord volume, IReadOnlyList<ReplicaView> views)
 {
-    /// <summary>The nodes that have been away for longer than the setting 'rebuild'.</summary>
-    public IReadOnlyCollection<uint> Lost { get; init; } = [];
+    private const string TooFew = "too few other replicas are in sync";
 
-    /// <summary>The disks that have not worked for as long.</summary>
-    public IReadOnlyCollection<(uint Node, string Disk)> BadDisks { get; init; } = [];
+    /// <summary>
+    /// Whether a replica's node or disk has been away for longer than the setting 'rebuild'.
+    /// </summary>
+    public required Func<ReplicaRecord, bool> IsLost { get; init; }
 
-    /// <summary>The replicas that have snapshots, or whose node answers and does not tell.</summary>
-    public IReadOnlyCollection<uint> WithSnapshots { get; init; } = [];
+    /// <summary>Whether a replica has snapshots that no other replica would copy.</summary>
+    public required Func<ReplicaRecord, bool> HasUnrecordedSnapshots { get; init; }
 
     /// <summary>
     /// Whether the volume has been attached to its node for long enough that a replica follows.
@@ -38,102 +31,97 @@ internal sealed class ReplicaUpkeep(
     private IEnumerable<ReplicaRecord> Members =>
         volume.Replicas.Where(replica => volume.IsWanted(replica.Id));
 
-    /// <summary>Whether the metadata alone says that a step may be due.</summary>
-    public static bool MayBeDue(VolumeRecord volume, IReadOnlyCollection<uint> lost, bool isSettled) =>
+    public static bool DiffersFromPolicies(ClusterState state, VolumeRecord volume, bool isSettled) =>
         (volume.Policies.Goal is { } goal && goal.Replicas != volume.WholeGroup.Replicas.Count) ||
-        (volume.Attachment is null && volume.Replicas.Any(replica => lost.Contains(replica.Node))) ||
+        volume.Replicas.Any(replica => DiskChoice.HasWrongClass(state, volume, replica)) ||
         (isSettled && WantsLocal(volume));
-
-    /// <summary>Whether a step may be due because of a replica's disk.</summary>
-    public static bool MayLeaveDisk(
-        ClusterState state, VolumeRecord volume, IReadOnlyCollection<(uint, string)> badDisks) =>
-        volume.Replicas.Any(replica =>
-            badDisks.Contains((replica.Node, replica.Disk)) ||
-            DiskChoice.HasWrongClass(state, volume, replica));
 
     /// <summary>Whether a volume's policy asks for a replica on its attached node, which has none.</summary>
     public static bool WantsLocal(VolumeRecord volume) =>
         volume is { Policies.Local: LocalPolicy.Follow, Attachment.IsTemporary: false, Sharing: null } &&
         !volume.Replicas.Any(volume.IsFollowedBy);
 
-    /// <summary>Null if nothing is due, or nothing can be done now.</summary>
-    public UpkeepStep? Next()
+    /// <summary>Whether the policies still ask for a step that has not changed the voters yet.</summary>
+    public static bool IsStillWanted(ClusterState state, VolumeRecord volume, JobStep step)
     {
-        int count = volume.WholeGroup.Replicas.Count;
-        ReplicaGoal? goal = volume.Policies.Goal;
-        if (volume.IsChanging || volume.IsInDoubt() || WriterNeeds.ShortageOf(volume, IsSound) is not null)
+        (ReplicaGoal? goal, int count) = (volume.Policies.Goal, volume.WholeGroup.Replicas.Count);
+        return step switch
         {
-            return null;
-        }
-
-        UpkeepStep? step = goal?.Replicas < count ? Removal(goal, count - 1)
-            : Rebuild() ?? (goal?.Replicas > count ? Addition(goal, count + 1) : null) ?? Follow() ?? Move();
-        return step is null || step.IsLeavingLost || volume.DamageObstacle(step.Leaving) is null
-            ? step : null;
+            { Kind: JobStepKind.RemoveReplica } =>
+                goal?.Replicas < count && goal.QuorumAt(count - 1) == step.WriteQuorum,
+            { Leaving: null } => goal?.Replicas > count && goal.QuorumAt(count + 1) == step.WriteQuorum,
+            _ => DiskChoice.HasWrongClass(state, volume, step.Leaving) ||
+                (volume is { Policies.Local: LocalPolicy.Follow, Attachment: { } host } &&
+                    host.Node == step.Node),
+        };
     }
 
-    private UpkeepStep? Removal(ReplicaGoal goal, int count) => LeastUseful().FirstOrDefault(
-        replica => Members.Count(other => other != replica && IsSound(other)) >= goal.Replicas) is { } leaving
-        ? new UpkeepStep($"removal of replica {leaving.Id}", leaving, null, goal.QuorumAt(count)) : null;
+    /// <summary>The most urgent first.</summary>
+    public IEnumerable<UpkeepStep> Steps() => Candidates().Select(
+        next => next with { Obstacle = ObstacleOf(next.Step) ?? next.Obstacle });
 
-    private UpkeepStep? Rebuild() =>
-        Members.FirstOrDefault(IsGone) is { } gone && Place(rooms, gone) is { } node
-            ? new UpkeepStep($"rebuild of replica {gone.Id}", gone, node) { IsLeavingLost = true } : null;
-
-    // If the volume is attached, the controller sees to a lost node.
-    private bool IsGone(ReplicaRecord replica) => Answers(replica)
-        ? BadDisks.Contains((replica.Node, replica.Disk)) && !IsSound(replica)
-        : volume.Attachment is null && Lost.Contains(replica.Node);
-
-    private UpkeepStep? Addition(ReplicaGoal goal, int count) =>
-        Members.Count(IsSound) + 1 >= goal.QuorumAt(count) && Place(rooms, null) is { } node
-            ? new UpkeepStep("addition of a replica", null, node, goal.QuorumAt(count)) : null;
-
-    private UpkeepStep? Follow()
+    private string? ObstacleOf(JobStep step)
     {
-        uint? host = volume.Attachment?.Node;
-        return IsSettled && WantsLocal(volume) &&
-            LeastUseful().FirstOrDefault(replica =>
-                Members.All(other => other == replica || IsSound(other)) &&
-                Placement.KeepsDomains(state, volume, replica, host!.Value)) is { } leaving &&
-            Place([.. rooms.Where(room => room.Node == host)], leaving) == host
-                ? new UpkeepStep($"move of replica {leaving.Id}", leaving, host) : null;
-    }
-
-    private UpkeepStep? Move() => Members.All(IsSound)
-        ? Members
-            .Where(one => DiskChoice.HasWrongClass(state, volume, one) && !WithSnapshots.Contains(one.Id))
-            .Select(one => new UpkeepStep($"move of replica {one.Id}", one, Place(rooms, one)))
-            .FirstOrDefault(step => step.Node is not null)
-        : null;
-
-    // A replica that was begun and never finished is used first. A replica that leaves frees its domain.
-    private uint? Place(IReadOnlyList<NodeCapacity> candidates, ReplicaRecord? leaving)
-    {
-        var disks = DiskChoice.For(state, candidates, volume);
-        if (volume.Replicas.Except(Members).FirstOrDefault(Answers) is { } learner)
+        if (WriterNeeds.ShortageOf(volume, replica => ViewOf(replica).IsWell()) is not null)
         {
-            return learner.Node;
+            return TooFew;
         }
 
-        if (leaving is not null && disks.HasRoomBeside(volume, leaving))
+        if (step.IsLeavingLost)
         {
-            return leaving.Node;
+            return volume.IsInDoubt() ? "that replica may have the only correct data" : null;
         }
 
-        string? problem = Placement.Choose(
-            state,
-            [.. disks.Best.Where(room => volume.Replicas.All(replica => replica.Node != room.Node))],
-            [.. Members.Where(replica => replica != leaving).Select(replica => replica.Node)], 1,
-            volume.Configuration.SizeBytes,
-            volume.Policies.Goal is { RequiresDomains: true } ? DomainSpread.Require : DomainSpread.Prefer,
-            out IReadOnlyList<uint> nodes);
-        return problem is null ? nodes[0] : null;
+        return volume.DamageObstacle(step.Leaving);
     }
+
+    private IEnumerable<UpkeepStep> Candidates()
+    {
+        (ReplicaGoal? goal, int count) = (volume.Policies.Goal, volume.WholeGroup.Replicas.Count);
+        if (goal?.Replicas < count && LeastUseful().FirstOrDefault() is { } surplus)
+        {
+            JobStep step = new(JobStepKind.RemoveReplica, volume.Id)
+            {
+                Leaving = surplus, WriteQuorum = goal.QuorumAt(count - 1), Remaining = count - 1,
+            };
+            yield return new($"removal of replica {surplus.Id}", step, Needs(goal.Replicas, surplus));
+        }
+
+        JobStep add = new(JobStepKind.AddReplica, volume.Id);
+        foreach (ReplicaRecord gone in Members.Where(one => IsLost(one) && !ViewOf(one).IsWell())
+            .OrderBy(one => volume.IsExcluded(one.Id)))
+        {
+            yield return new(
+                $"rebuild of replica {gone.Id}", add with { Leaving = gone, IsLeavingLost = true });
+        }
+
+        if (goal?.Replicas > count)
+        {
+            int quorum = goal.QuorumAt(count + 1);
+            yield return new("addition of a replica", add with { WriteQuorum = quorum }, Needs(quorum - 1));
+        }
+
+        if (IsSettled && WantsLocal(volume) && volume.Attachment!.Node is var host &&
+            LeastUseful().FirstOrDefault(one => Placement.KeepsDomains(state, volume, one, host)) is { } far)
+        {
+            yield return new(
+                $"move of replica {far.Id}", add with { Leaving = far, Node = host }, Needs(count - 1, far));
+        }
+
+        foreach (ReplicaRecord misplaced in Members.Where(
+            one => DiskChoice.HasWrongClass(state, volume, one) && !HasUnrecordedSnapshots(one)))
+        {
+            yield return new(
+                $"move of replica {misplaced.Id}", add with { Leaving = misplaced }, Needs(count));
+        }
+    }
+
+    private string? Needs(int sound, ReplicaRecord? except = null) =>
+        Members.Count(one => one != except && IsSound(one)) >= sound ? null : TooFew;
 
     private IEnumerable<ReplicaRecord> LeastUseful() => Members
-        .Where(replica => !WithSnapshots.Contains(replica.Id) &&
-            !(volume.IsFollowedBy(replica) && IsSound(replica)))
+        .Where(replica =>
+            !HasUnrecordedSnapshots(replica) && !(volume.IsFollowedBy(replica) && IsSound(replica)))
         .OrderBy(IsSound)
         .ThenBy(replica => state.Node(replica.Node)?.TakesData == true)
         .ThenBy(replica => replica.Node == volume.Attachment?.Node)
@@ -141,8 +129,8 @@ internal sealed class ReplicaUpkeep(
             other => Placement.DomainOf(state, other.Node) == Placement.DomainOf(state, replica.Node)))
         .ThenByDescending(replica => replica.Id);
 
-    private bool Answers(ReplicaRecord replica) => rooms.Any(room => room.Node == replica.Node);
+    private ReplicaView ViewOf(ReplicaRecord replica) => views.First(view => view.Id == replica.Id);
 
-    private bool IsSound(ReplicaRecord replica) => view.Replicas.Any(
-        seen => seen.Id == replica.Id && seen.IsWell() && seen is { Damage: null, Decides: true });
+    private bool IsSound(ReplicaRecord replica) =>
+        ViewOf(replica) is { Decides: true } view && view.IsSound();
 }

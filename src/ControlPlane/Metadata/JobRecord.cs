@@ -23,6 +23,20 @@ internal enum JobStepKind
     Restore,
 }
 
+/// <summary>Why a job was begun. The cluster itself begins those from <see cref="CatchUp"/> on.</summary>
+internal enum JobKind
+{
+    Command,
+    NodeDrain,
+    DiskDrain,
+    Maintenance,
+    NodeReplacement,
+    Balance,
+    CatchUp,
+    Rebuild,
+    Policy,
+}
+
 /// <summary>One step of a job. It names a goal, so any node can repeat it after an interruption.</summary>
 /// <param name="Volume">The identifier of its volume, whose name may be reused; empty for none.</param>
 internal sealed record JobStep(JobStepKind Kind, string Volume)
@@ -62,6 +76,24 @@ internal sealed record JobStep(JobStepKind Kind, string Volume)
     /// <summary>The attachment that moves.</summary>
     public AttachmentRecord? Attachment { get; init; }
 
+    [JsonIgnore]
+    public bool ChangesGroup =>
+        Kind is JobStepKind.AddReplica or JobStepKind.RemoveReplica or JobStepKind.FinishChange;
+
+    public bool Names(ReplicaRecord replica) => replica.Incarnation == Incarnation || replica == Leaving;
+
+    /// <summary>Its new replica; null while the volume does not have it.</summary>
+    public ReplicaRecord? FreshIn(VolumeRecord volume) =>
+        volume.Replicas.FirstOrDefault(replica => replica.Incarnation == Incarnation);
+
+    /// <summary>What to add to the message of its failure.</summary>
+    public string RemainsIn(VolumeRecord volume) => FreshIn(volume) switch
+    {
+        null => Kind == JobStepKind.AddReplica ? "; no replica was added" : "",
+        var fresh when volume.IsWanted(fresh.Id) => $"; the new replica {fresh.Id} stays",
+        _ => "; the change was undone",
+    };
+
     /// <summary>The step that creates a replica.</summary>
     /// <param name="leaving">The replica that it replaces; null for none.</param>
     public static JobStep NewReplica(VolumeRecord volume, ReplicaRecord? leaving) =>
@@ -86,6 +118,22 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
     /// <summary>Begins the title of a scheduled scrub.</summary>
     public const string ScrubTitle = UpkeepTitle + "scrub of volume ";
 
+    public const string NodeDrainTitle = "drain of node ", DiskDrainTitle = "drain of disk ";
+    public const string MaintenanceTitle = "maintenance of node ", BalanceTitle = "balance of the nodes";
+
+    /// <summary>Begins the result of a job that an operator has cancelled.</summary>
+    public const string Cancelled = "cancelled";
+
+    // Releases store the kind only as the beginning of the title, so these are part of the format.
+    private static readonly (string Prefix, JobKind Kind)[] s_kinds =
+    [
+        (NodeDrainTitle, JobKind.NodeDrain), (DiskDrainTitle, JobKind.DiskDrain),
+            (BalanceTitle, JobKind.Balance),
+        (MaintenanceTitle, JobKind.Maintenance), (ReplaceNode.TitleOf(""), JobKind.NodeReplacement),
+        (CatchUpTitle, JobKind.CatchUp), ("unfinished change", JobKind.CatchUp), ("rebuild", JobKind.Rebuild),
+        (UpkeepTitle + "rebuild", JobKind.Rebuild), (UpkeepTitle, JobKind.Policy),
+    ];
+
     public ulong Id { get; init; }
 
     /// <summary>Unix time in milliseconds.</summary>
@@ -103,12 +151,32 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
     [JsonIgnore]
     public bool IsRunning => Steps.Count > 0;
 
+    [JsonIgnore]
+    public JobKind Kind =>
+        Array.Find(s_kinds, one => Title.StartsWith(one.Prefix, StringComparison.Ordinal)).Kind;
+
     /// <summary>
     /// Whether no command has begun it, so that it makes way for the deletion of its volume.
     /// </summary>
     [JsonIgnore]
-    public bool IsUnasked => Title.StartsWith(CatchUpTitle, StringComparison.Ordinal) ||
-        Title.StartsWith(UpkeepTitle, StringComparison.Ordinal);
+    public bool IsUnasked => Kind >= JobKind.CatchUp;
+
+    [JsonIgnore]
+    public bool IsCancelled => Result?.StartsWith(Cancelled, StringComparison.Ordinal) == true;
+
+    public bool Concerns(VolumeRecord volume) => Steps.Any(step => step.Volume == volume.Id);
+
+    /// <summary>Which later command has withdrawn the goal of one of its steps; null if none has.</summary>
+    public string? WithdrawalIn(ClusterState state, JobStep step) =>
+        (Kind, state.Node(step.Leaving?.Node ?? step.Attachment?.Node ?? 0)) switch
+        {
+            (JobKind.NodeDrain, { Standing: NodeStanding.Active }) =>
+                $"node {Subject} was uncordoned meanwhile",
+            (JobKind.DiskDrain, { } node) when node.Disk(step.Leaving!.Disk) is { IsDraining: false } =>
+                $"disk {step.Leaving.Disk} was added again meanwhile",
+            (JobKind.Maintenance, { Maintenance: null }) => "the maintenance has ended meanwhile",
+            _ => null,
+        };
 
     /// <summary>The job that finishes a volume's interrupted change.</summary>
     public static JobRecord Finish(VolumeRecord volume) => new(

@@ -39,7 +39,7 @@ internal static class MaintenanceJob
             .. leaving.Select(
                 one => new JobStep(JobStepKind.StepAside, one.Volume.Id) { Leaving = one.Replica }),
         ];
-        return new JobRecord(node.Name, $"maintenance of node {node.Name}", steps)
+        return new JobRecord(node.Name, JobRecord.MaintenanceTitle + node.Name, steps)
         {
             Result = $"node {node.Name} can be stopped; {risk}afterwards, run: " +
                 $"qublk node maintain {node.Name} --end",

@@ -1,8 +1,8 @@
-using System.Collections.Concurrent;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Peers;
 using Ublk.Node.Standbys;
 using Ublk.Node.Volumes;
 
@@ -44,8 +44,7 @@ internal interface IClusterNode
 
     INodeStorage Storage { get; }
 
-    /// <summary>The progress of jobs that goes into the node's report.</summary>
-    ConcurrentDictionary<ulong, JobProgressReport> Jobs { get; }
+    NodeWork Work { get; }
 
     /// <inheritdoc cref="NodeVolumes.Required"/>
     IServedVolume Served(string volume, string id);

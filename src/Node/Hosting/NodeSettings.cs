@@ -208,6 +208,7 @@ internal sealed record NodeSettings
             PausingMs = Math.Max(silenceMs, usual.PausingMs),
             UnheardMs = Math.Max(silenceMs, usual.UnheardMs),
             RebuildMs = Parse(configuration, "rebuild", usual.RebuildMs, TryRebuild, "1m to 30d, or never"),
+            RebuildSlots = Parse(configuration, "rebuild-slots", usual.RebuildSlots, TrySlots, "1 to 64"),
         };
     }
 
@@ -237,7 +238,7 @@ internal sealed record NodeSettings
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
             "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills", "pacing",
             "web", "notify", "notify-severity", "telemetry", "polling", "remote", "snapshot-room", "batching",
-            "fast-records", "status-timeout",
+            "fast-records", "status-timeout", "rebuild-slots",
         ];
 
     private delegate bool Parser<T>(string text, out T value);
@@ -377,6 +378,10 @@ internal sealed record NodeSettings
         life = isOne ? TimeSpan.FromSeconds(seconds) : default;
         return isOne;
     }
+
+    private static bool TrySlots(string text, out int slots) =>
+        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out slots) &&
+        slots is >= 1 and <= 64;
 
     private static bool TryLoops(string text, out int loops) =>
         int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out loops) &&

@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
@@ -77,7 +76,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
     /// <summary>Its own current addresses.</summary>
     public NodeContact Contact => Addresses.Of(Identity.Node, Identity.Address);
 
-    public required ConcurrentDictionary<ulong, JobProgressReport> Jobs { get; init; }
+    public required NodeWork Work { get; init; }
 
     /// <summary>Puts questions to the cluster's nodes.</summary>
     public required IRpcClient Rpcs { get; init; }
@@ -281,7 +280,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
             settings.Peers, store, guard, context)
         {
             Freezes = freezes,
-            Jobs = agent.Jobs,
+            Work = agent.Work,
             Rpcs = rpcs,
         };
     }

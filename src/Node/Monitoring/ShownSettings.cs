@@ -35,6 +35,7 @@ internal static class ShownSettings
         ["hook"] = settings.Hook,
         ["status-timeout"] = $"{settings.StatusTimeout.TotalSeconds}s",
         ["silence"] = $"{settings.Control.SilenceMs / 1000.0}s",
+        ["rebuild-slots"] = $"{settings.Control.RebuildSlots}",
         ["rebuild"] = settings.Control.RebuildMs > 0 ? $"{settings.Control.RebuildMs / 1000}s" : "never",
         ["orphans"] = settings.OrphanLife is { } life ? $"{life.TotalSeconds}s" : "never",
         ["snapshot-room"] = $"{settings.SnapshotRoom}",

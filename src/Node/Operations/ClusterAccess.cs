@@ -70,17 +70,12 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
     public Task<ObservedCluster> LookAsync(CancellationToken cancellationToken) =>
         ObserveAsync(Metadata.State, Metadata.Leader, _ => true, QueryTimeout.Short, cancellationToken);
 
-    /// <summary>
-    /// Like LookAsync, but queries only the attached node and the given replica's node, so that polling does
-    /// not wait for unrelated nodes.
-    /// </summary>
-    public Task<ObservedCluster> LookAtAsync(string volume, ReplicaRecord? replica = null)
+    /// <summary>Like LookAsync, but asks only the attached node, so that it waits for no other.</summary>
+    public Task<ObservedCluster> LookAtAsync(string volume)
     {
         ClusterState state = Metadata.State;
         uint? holder = state.Volume(volume)?.Attachment?.Node;
-        return ObserveAsync(
-            state, Metadata.Leader, node => node.Id == holder || node.Id == replica?.Node, QueryTimeout.Short,
-            CancellationToken.None);
+        return ObserveAsync(state, Metadata.Leader, node => node.Id == holder, QueryTimeout.Short, default);
     }
 
     /// <summary>Also returns the metadata leader; null if there is none or it does not answer.</summary>
@@ -238,27 +233,6 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
                 Reason = Reasons.OldProgram,
             };
         }
-    }
-
-    /// <summary>Prefers a reachable node with a replica in sync; otherwise any reachable node.</summary>
-    public async Task<NodeRecord> NextHolderAsync(VolumeRecord volume, AttachmentRecord? leaving)
-    {
-        ObservedCluster observed = await ReadAsync(CancellationToken.None);
-        bool isDevice = leaving is { IsDevice: true };
-        bool MayHave(uint node) => node != leaving?.Node && observed.Nodes.Any(one => one.Id == node &&
-            one is { IsReachable: true, Standing: NodeStanding.Active, IsWitness: false } &&
-            (one.Level ?? observed.State.Level) >= observed.State.Level) &&
-            !(isDevice && observed.ReportOf(node)?.HasDevices == false);
-        AttachmentReport? attachment = observed.AttachmentOf(volume);
-        ReplicaRecord? best = volume.Replicas.FirstOrDefault(replica => MayHave(replica.Node) &&
-            attachment?.Places.Any(place => place.Place == replica.Place &&
-                place.Stage == ReplicaStage.InSync) == true)
-            ?? volume.Replicas.OrderBy(replica => volume.IsExcluded(replica.Id))
-                .FirstOrDefault(replica => MayHave(replica.Node));
-        uint? node = best?.Node ?? observed.State.Nodes.FirstOrDefault(one => MayHave(one.Id))?.Id;
-        return node is { } id ? observed.State.Node(id)! : throw new CommandException(ExitCode.Failure,
-            $"no other node can take volume {volume.Name}: no active node " +
-            $"{(isDevice ? "with the ublk driver " : "")}is reachable");
     }
 
     public static PeerReplicaRequest PeerRequestOf(

@@ -34,6 +34,8 @@ internal sealed class ClusterOperations
 
     public JobRegistry Jobs => _jobs;
 
+    public OrphanCollector Orphans => _orphans;
+
     public ClusterService Status { get; }
 
     public NodeService Nodes { get; }
@@ -54,28 +56,5 @@ internal sealed class ClusterOperations
         new AttachmentService(Cluster, _events).Map(routes);
         Changes.Map(routes);
         new UpgradeService(Cluster, Status, _jobs, _time).Map(routes);
-    }
-
-    /// <summary>Carries out jobs and removes old orphans, until it is cancelled.</summary>
-    /// <param name="orphanLife">How long an orphan is kept; null for ever.</param>
-    /// <param name="context">Is told at once if one of these loops fails.</param>
-    /// <param name="ending">Stops the work; the next leader continues the jobs.</param>
-    public async Task RunAsync(TimeSpan? orphanLife, NodeContext context, CancellationToken ending)
-    {
-        var runner = new JobRunner(Cluster, _jobs, new JobSteps(Cluster, _jobs, _time), _time);
-        List<Task> loops =
-        [
-            context.WatchAsync("list of jobs", _jobs.FollowAsync(ending), ending),
-            context.WatchAsync("job runner", runner.RunAsync(ending), ending),
-            context.WatchAsync("catch-up", new CatchUpWatch(Cluster, _jobs, _time).RunAsync(ending), ending),
-            context.WatchAsync(
-                "upkeep", new UpkeepWatch(Cluster, _jobs, Replicas, _time).RunAsync(ending), ending),
-        ];
-        if (orphanLife is { } life)
-        {
-            loops.Add(context.WatchAsync("removal of orphans", _orphans.RunAsync(life, ending), ending));
-        }
-
-        await Task.WhenAll(loops);
     }
 }

@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Snapshots.Storage;
+using Ublk.Node.Volumes;
 using Ublk.Replication.Snapshots;
 using static Ublk.Node.Operations.ClusterAccess;
 
@@ -55,55 +56,53 @@ internal static class ClusterRequests
         return observed.ViewOf(VolumeIn(observed.State, volume));
     }
 
-    /// <summary>
-    /// Chooses what a step leaves open of the place of its new replica. A replacement stays on its node if
-    /// another disk there will do.
-    /// </summary>
-    public static async Task<ReplicaSpecification> PlaceAsync(
-        this ClusterAccess cluster, VolumeRecord volume, JobStep step, CancellationToken cancellationToken)
+    /// <summary>Runs a command that is based on a volume's record; false if that has changed.</summary>
+    public static async Task<bool> TryExecuteAsync(
+        this ClusterAccess cluster, ClusterCommand command, VolumeRecord volume, CancellationToken ended)
     {
-        ClusterState state = cluster.Metadata.State;
-        if (volume.Replicas.Any(one => one.Node == step.Node && one != step.Leaving))
-        {
-            throw new CommandException(
-                ExitCode.Busy,
-                $"node {state.Node(step.Node!.Value)?.Name} has a replica of this volume already");
-        }
-
-        if (step.Node is { } named &&
-            (step.Disk is not null || DiskChoice.IsPlain(state, named, volume.Policies.Class)))
-        {
-            return new ReplicaSpecification(named, step.Incarnation!) { Disk = step.Disk };
-        }
-
-        ObservedCluster observed = await cluster.ReadAsync(cancellationToken);
-        var disks = DiskChoice.For(observed.State, observed.Rooms, volume);
-        uint node = step.Node ?? (step.Leaving is { } leaving && disks.HasRoomBeside(volume, leaving)
-            ? leaving.Node
-            : ChooseOtherNode(observed.State, disks, volume, step.Leaving));
-        return new ReplicaSpecification(node, step.Incarnation!) { Disk = disks.On(node, step.Leaving) };
+        CommandAnswer answer = await cluster.Metadata.ExecuteAsync(command.For(volume.Id), ended);
+        return answer.Status is CommandStatus.Done or CommandStatus.Conflict
+            ? answer.Status == CommandStatus.Done : throw AttachmentRules.Refusal(answer);
     }
 
-    private static uint ChooseOtherNode(
-        ClusterState state, DiskChoice disks, VolumeRecord volume, ReplicaRecord? leaving)
+    /// <summary>
+    /// Attaches a volume without a frontend. A writer that somebody else has begun will do.
+    /// </summary>
+    public static async Task AttachWriterAsync(
+        this ClusterAccess cluster, VolumeRecord volume, NodeRecord host, CancellationToken ended)
     {
         try
         {
-            return Placement.Require(
-                state, disks.Best, [.. volume.Replicas.Select(replica => replica.Node)], 1, least: 1,
-                volume.Configuration.SizeBytes, DomainSpread.Prefer)[0];
+            _ = await cluster.AskAsync(host.Id, NodeRpcs.Attach, new() { Volume = volume.Name }, ended);
         }
-        catch (CommandException refusal) when (leaving is not null &&
-            state.Node(leaving.Node) is { Standing: NodeStanding.Active } own &&
-            disks.Best.Any(disk => disk.Node == own.Id))
+        catch (CommandException refusal) when (refusal.Code is ExitCode.Busy or ExitCode.NotFound)
         {
-            throw new CommandException(
-                refusal.Code, refusal.Message, $"or add a disk to node {own.Name}, and repeat the command")
-            {
-                Reason = refusal.Reason,
-            };
+            await Task.Delay(TimeSpan.FromMilliseconds(100), cluster.Time, ended);
         }
     }
+
+    /// <summary>
+    /// Runs a command that needs a volume detached. A temporary attachment makes way, unless an operator's
+    /// job needs it.
+    /// </summary>
+    public static Task UpdateDetachedAsync(
+        this ClusterAccess cluster, VolumeRecord volume, Func<VolumeRecord, ClusterCommand?> decide,
+        CancellationToken ended) => cluster.UpdateAsync(
+        async state =>
+        {
+            ClusterCommand? command = decide(NewestOf(volume, state))?.For(volume.Id);
+            if (command is not null &&
+                ClusterMachine.Apply(state, command).Answer.Reason == Reasons.Attached &&
+                !state.Jobs.Any(job => !job.IsUnasked && job.Concerns(volume)))
+            {
+                // That changes the record, so the command is refused once, and built again.
+                bool mayEnd = await cluster.Node.Levels.AllKnowAsync(ClusterRules.JobsLevel, ended);
+                await cluster.ReleaseAsync(volume.Name, mayEnd, ended);
+            }
+
+            return command;
+        },
+        ended);
 
     public static Task StandAsync(
         this ClusterAccess cluster, string node, NodeStanding standing,

@@ -129,7 +129,7 @@ internal sealed class ControlLoop : IAsyncDisposable
 
         foreach (ControlAction action in plan.Actions)
         {
-            _ = ActAsync(node, action, state.Volume(action.Volume)!);
+            _ = ActAsync(node, action);
         }
     }
 
@@ -160,24 +160,15 @@ internal sealed class ControlLoop : IAsyncDisposable
         return _keepers.Nodes;
     }
 
-    private async Task ActAsync(IClusterNode node, ControlAction action, VolumeRecord subject)
+    private async Task ActAsync(IClusterNode node, ControlAction action)
     {
-        using Activity? span = Spans.Begin(action is TakeOverAction or ReleaseAction ? "failover" : "repair")
+        using Activity? span = Spans.Begin("failover")
             ?.SetTag(Spans.Volume, action.Volume).SetTag("qublk.reason", action.Reason);
         string? problem;
         try
         {
-            problem = await (action switch
-            {
-                TakeOverAction attach => ProposeAsync(node, attach.Command),
-                ReleaseAction release => ProposeAsync(node, release.Command),
-                ForgetAction forget => ProposeAsync(node, forget.Command),
-                RebuildAction rebuild =>
-                    DoneAsync(_operations.Replicas.RebuildAsync(subject, rebuild.Replica)),
-                DeleteAction =>
-                    DoneAsync(_operations.Volumes.DeleteVolumeAsync(subject, CancellationToken.None)),
-                _ => DoneAsync(_operations.Replicas.FinishAsync(subject)),
-            });
+            problem = await ProposeAsync(
+                node, action is TakeOverAction attach ? attach.Command : ((ReleaseAction)action).Command);
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
@@ -209,11 +200,5 @@ internal sealed class ControlLoop : IAsyncDisposable
         }
 
         return answer.Problem;
-    }
-
-    private static async Task<string?> DoneAsync(Task work)
-    {
-        await work;
-        return null;
     }
 }

@@ -44,7 +44,9 @@ internal sealed class DetachedLag
             one.Status.Epoch > _volume.Epoch || one.Status.Configuration > _volume.Configuration.Number);
 
     /// <summary>Whether a writer may begin, and would help.</summary>
-    public bool CanCatchUp => _open.Any(one => IsUsable(one) && Lags(one)) && MayAttach;
+    public bool CanCatchUp => Lagging.Length > 0 && MayAttach;
+
+    public ReplicaRecord[] Lagging => [.. _open.Where(IsUsable).Where(Lags).Select(one => one.Replica)];
 
     /// <summary>Adds what the comparison shows to the view of a replica.</summary>
     public ReplicaView Judge(ReplicaView view, ReplicaStatus? status)

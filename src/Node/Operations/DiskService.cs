@@ -107,7 +107,7 @@ internal sealed class DiskService(
         await cluster.UpdateNodeAsync(
             node, now => With(now, DiskIn(now, name) with { IsDraining = true }), cancellationToken);
         var job = new JobRecord(
-            node, $"drain of disk {name} of node {node}",
+            node, $"{JobRecord.DiskDrainTitle}{name} of node {node}",
             [.. replicas.Replacements(replica => replica.IsOn(id, name), request)])
         {
             Result = $"disk {name} of node {node} is drained; remove it: " +

@@ -21,16 +21,14 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
     private Dictionary<ulong, bool> _announced = [];
 
     /// <summary>All jobs, sorted by number.</summary>
-    public IEnumerable<JobRecord> All => _local.Jobs.Where(job => job.IsRunning)
-        .Concat(cluster.Metadata.State.Jobs).Concat(_local.Jobs).DistinctBy(job => job.Id)
-            .OrderBy(job => job.Id);
-
-    /// <summary>The running jobs that resync detached volumes, which nobody has asked for.</summary>
-    public IEnumerable<JobRecord> CatchUps => All.Where(
-        job => job.IsRunning && job.Title.StartsWith(JobRecord.CatchUpTitle, StringComparison.Ordinal));
+    public IEnumerable<JobRecord> All => AllIn(cluster.Metadata.State);
 
     /// <summary>Completes at the next change.</summary>
     public Task Changed => Volatile.Read(ref _changed).Task;
+
+    public IEnumerable<JobRecord> AllIn(ClusterState state) => _local.Jobs is not [_, ..] local ? state.Jobs
+        : local.Where(job => job.IsRunning).Concat(state.Jobs).Concat(local).DistinctBy(job => job.Id)
+            .OrderBy(job => job.Id);
 
     /// <summary>Whether this node has to carry out a job now.</summary>
     public bool IsDueHere(JobRecord job) => job.IsRunning && (IsLocal(job.Id) || cluster.Metadata.IsLeader);
@@ -48,7 +46,7 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
     }
 
     /// <summary>Records the end of a step.</summary>
-    public Task EndAsync(EndJobStep end, CancellationToken cancellationToken) =>
+    public Task<CommandAnswer> EndAsync(EndJobStep end, CancellationToken cancellationToken) =>
         ExecuteAsync(end, IsLocal(end.Job), cancellationToken);
 
     /// <summary>Returns a job once it differs from the given version, or after some seconds.</summary>
@@ -65,8 +63,7 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
         while (true)
         {
             Task changed = Changed;
-            JobRecord job = Find(id) ?? throw new CommandException(
-                ExitCode.NotFound, $"there is no job {id}, or it ended long ago", "see 'qublk job list'");
+            JobRecord job = Required(id);
             JobView view = ViewOf(job, await ProgressAsync(job, cancellationToken));
             if (view.Version != version || !job.IsRunning || time.GetElapsedTime(start) > s_waitLimit)
             {
@@ -97,7 +94,8 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
                     _ => JobStage.Failed,
                 },
                 Step = !job.IsRunning ? job.Result ?? "" : now?.Step ??
-                    (cluster.Metadata.Leader is null ? "waiting for a metadata leader" : "starting"),
+                    (cluster.Metadata.Leader is null ? "waiting for a metadata leader" : null) ??
+                    before?.Step ?? "starting",
                 Progress = ProgressOf(job, now),
                 ExitCode = job.IsRunning ? 0 : job.ExitCode,
                 Version = before?.Version ?? 0,
@@ -133,13 +131,16 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
     /// <summary>A job by its number; null if there is none.</summary>
     public JobRecord? Find(ulong id) => All.FirstOrDefault(job => job.Id == id);
 
+    public JobRecord Required(ulong id) => Find(id) ?? throw new CommandException(
+        ExitCode.NotFound, $"there is no job {id}, or it ended long ago", "see 'qublk job list'");
+
     private bool IsLocal(ulong id) => _local.Jobs.Any(job => job.Id == id && job.IsRunning);
 
     private async Task<IEnumerable<JobProgressReport>> ProgressAsync(
         JobRecord job, CancellationToken cancellationToken)
     {
         string? leader = cluster.Metadata.Leader;
-        return !job.IsRunning || IsDueHere(job) ? cluster.Node.Jobs.Values
+        return !job.IsRunning || IsDueHere(job) ? cluster.Node.Work.Jobs
             : (await cluster.ObserveAsync(
             cluster.Metadata.State, leader, node => node.Address == leader, QueryTimeout.Short,
             cancellationToken)).Jobs;

@@ -190,6 +190,20 @@ internal sealed class ObservedCluster
         };
     }
 
+    public ReplicaView[] ReplicasOf(VolumeRecord volume)
+    {
+        DetachedLag? lag = volume.Attachment is null ? LagOf(volume) : null;
+        return [.. from replica in volume.Replicas
+            let reported = ReportedViewOf(volume, replica)
+            select lag?.Judge(reported, StatusOf(volume, replica)) ?? reported];
+    }
+
+    public ReplicaView ViewOf(VolumeRecord volume, ReplicaRecord replica) =>
+        ReplicasOf(volume).First(view => view.Id == replica.Id);
+
+    public int SoundIn(VolumeRecord volume, GroupRecord group) =>
+        ReplicasOf(volume).Count(view => group.Replicas.Contains(view.Id) && view.IsSound());
+
     private DiskView ViewOf(NodeRecord node, DiskRecord disk, NodeReport? report) =>
         (report?.Disks?.FirstOrDefault(one => one.Name == disk.Name) ?? new()
         {
@@ -205,7 +219,6 @@ internal sealed class ObservedCluster
     private VolumeView BareViewOf(VolumeRecord volume)
     {
         ConfigurationRecord configuration = volume.Configuration;
-        DetachedLag? lag = volume.Attachment is null ? LagOf(volume) : null;
         return new VolumeView
         {
             Name = volume.Name,
@@ -228,8 +241,7 @@ internal sealed class ObservedCluster
             Configuration = configuration.Number,
             IsChanging = volume.IsChanging,
             Health = "unknown",
-            Replicas = [.. volume.Replicas.Select(replica =>
-                lag?.Judge(ViewOf(volume, replica), StatusOf(volume, replica)) ?? ViewOf(volume, replica))],
+            Replicas = ReplicasOf(volume),
             Attachment = AttachmentViewOf(volume),
             Released = volume.Released is { } release && State.Node(release.Node) is { } from
                 ? new ReleaseView(from.Name, DateTimeOffset.FromUnixTimeMilliseconds(release.AtMs)) : null,
@@ -336,7 +348,7 @@ internal sealed class ObservedCluster
     public PlaceReport? PlaceOf(VolumeRecord volume, ReplicaRecord replica) =>
         AttachmentOf(volume)?.Places.FirstOrDefault(one => one.Place == replica.Place);
 
-    private ReplicaView ViewOf(VolumeRecord volume, ReplicaRecord replica)
+    private ReplicaView ReportedViewOf(VolumeRecord volume, ReplicaRecord replica)
     {
         ReplicaStatus? status = StatusOf(volume, replica);
         PlaceReport? place = PlaceOf(volume, replica);

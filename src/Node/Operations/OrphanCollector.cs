@@ -42,8 +42,15 @@ internal sealed class OrphanCollector(ClusterAccess cluster, RecentEvents events
     }
 
     /// <summary>Removes this node's orphans when they are old enough, until it is cancelled.</summary>
-    public Task RunAsync(TimeSpan life, CancellationToken ending) =>
-        Rounds.RepeatAsync(ended => SweepAsync(life, ended), life < s_period ? life : s_period, time, ending);
+    /// <param name="orphanLife">Null for ever.</param>
+    public async Task RunAsync(TimeSpan? orphanLife, CancellationToken ending)
+    {
+        if (orphanLife is { } life)
+        {
+            TimeSpan period = life < s_period ? life : s_period;
+            await Rounds.RepeatAsync(ended => SweepAsync(life, ended), period, time, ending);
+        }
+    }
 
     private static ReplicaName? NameOf(string image) =>
         Path.GetFileNameWithoutExtension(image).Split('-') is [var volume, var number] &&

@@ -42,7 +42,6 @@ internal sealed class ReplicaRemover(ClusterAccess cluster)
             state, cluster.Metadata.Leader,
             node => volume.Attachment?.Node == node.Id || volume.Replicas.Any(one => one.Node == node.Id),
             QueryTimeout.Long, cancellationToken);
-        return !volume.IsChanging && observed.ViewOf(volume).Replicas.All(replica =>
-            replica is { Stage: ReplicaStage.InSync or ReplicaStage.Open, MissingRegions: 0, Damage: null });
+        return !volume.IsChanging && observed.ReplicasOf(volume).All(replica => replica.IsSound());
     }
 }

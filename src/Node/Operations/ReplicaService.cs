@@ -104,9 +104,8 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
 
     public async Task<JobView> BalanceAsync(CancellationToken cancellationToken)
     {
-        const string Title = "balance of the nodes";
         IReadOnlyList<ReplicaMoveView> moves = await PlanBalanceAsync(cancellationToken);
-        if (jobs.All.FirstOrDefault(job => job is { IsRunning: true, Title: Title }) is { } running)
+        if (jobs.All.FirstOrDefault(job => job is { IsRunning: true, Kind: JobKind.Balance }) is { } running)
         {
             return jobs.ViewOf(running, []);
         }
@@ -123,7 +122,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         string result = moves.Count == 0 ? "no move would fill the nodes more evenly"
             : $"moved {Phrase.Count(moves.Count, "replica")}";
         return await jobs.BeginAsync(
-            new JobRecord("nodes", Title, steps) { Result = result }, cancellationToken);
+            new JobRecord("nodes", JobRecord.BalanceTitle, steps) { Result = result }, cancellationToken);
     }
 
     public async Task<JobView> DrainAsync(
@@ -147,7 +146,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
 
         // Attachments go first: on the new node they may be able to read from a local replica.
         JobStep[] steps = [.. JobStep.MovesFrom(state, id), .. Replacements(one => one.Node == id, request)];
-        var job = new JobRecord(node, $"drain of node {node}", steps)
+        var job = new JobRecord(node, JobRecord.NodeDrainTitle + node, steps)
         {
             Result = $"node {node} is drained; remove it: qublk node remove {node}",
         };
@@ -158,45 +157,6 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
     public IEnumerable<JobStep> Replacements(Func<ReplicaRecord, bool> leaves, DrainRequest request) =>
         cluster.Metadata.State.Volumes.SelectMany(volume => volume.Replicas.Where(leaves).Select(
             replica => NewReplica(volume, replica, new() { DropSnapshots = request.DropSnapshots })));
-
-    /// <summary>Rebuilds a lost node's replica on another node; completes when that is done.</summary>
-    /// <exception cref="CommandException">It cannot be done now.</exception>
-    public async Task RebuildAsync(VolumeRecord volume, uint replica)
-    {
-        ReplicaRecord gone = ReplicaIn(volume, replica);
-
-        // The node may be up without sending heartbeats, as with an older release.
-        if (await IsThereAsync(gone.Node))
-        {
-            throw new CommandException(ExitCode.Busy,
-                $"node {cluster.Metadata.State.Node(gone.Node)?.Name} answers, so its replica is not " +
-                "replaced");
-        }
-
-        await CompleteAsync(
-            new JobRecord(
-                volume.Name, $"rebuild of replica {replica} of volume {volume.Name} on another node",
-                [NewReplica(volume, gone, new ReplicaRequest()) with { IsLeavingLost = true }]),
-            job => job.Steps.Any(step => step.Leaving == gone));
-    }
-
-    /// <summary>The job that does a step of the upkeep.</summary>
-    public JobRecord JobOf(VolumeRecord volume, UpkeepStep step)
-    {
-        JobStep work = step.Node is { } node
-            ? NewReplica(volume, step.Leaving, new(cluster.Metadata.State.Node(node)?.Name, step.WriteQuorum))
-            : new(JobStepKind.RemoveReplica, volume.Id)
-            {
-                Leaving = step.Leaving, WriteQuorum = step.WriteQuorum,
-                Remaining = volume.WholeGroup.Replicas.Count - 1,
-            };
-        return new JobRecord(
-            volume.Name, $"{JobRecord.UpkeepTitle}{step.What} of volume {volume.Name}",
-            [work with { IsLeavingLost = step.IsLeavingLost }]);
-    }
-
-    /// <summary>Finishes a change of the configuration that was interrupted.</summary>
-    public Task FinishAsync(VolumeRecord volume) => CompleteAsync(JobRecord.Finish(volume), _ => false);
 
     // The cluster must not undo an operator's change of the number. It does nothing while the job runs.
     private async Task<JobView> EndGoalAsync(VolumeRecord volume, JobView job)
@@ -223,30 +183,14 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
             cancellationToken);
     }
 
-    // Waits for a running job that does the same work, or else for a new one.
-    private async Task CompleteAsync(JobRecord wanted, Func<JobRecord, bool> doesTheSame)
-    {
-        JobView job = jobs.All.FirstOrDefault(doesTheSame) is { } running ? jobs.ViewOf(running, [])
-            : await jobs.BeginAsync(wanted, CancellationToken.None);
-        while (job.Stage == JobStage.Running)
-        {
-            job = await jobs.WaitAsync(job.Id, job.Version, CancellationToken.None);
-        }
-
-        if (job.Stage == JobStage.Failed)
-        {
-            throw new CommandException((ExitCode)job.ExitCode, job.Step);
-        }
-    }
-
     // A new replica that no node can take is refused before anything is recorded.
     private async Task<JobView> BeginAsync(
         VolumeRecord volume, string what, JobStep step, CancellationToken cancellationToken,
         bool acceptsDamage = false)
     {
+        ObservedCluster observed = await cluster.ReadForAsync(volume.Name, cancellationToken);
         if (step.Leaving is { } leaving)
         {
-            ObservedCluster observed = await cluster.ReadForAsync(volume.Name, cancellationToken);
             step = step with { IsLeavingLost = observed.StatusOf(volume, leaving) is not { IsOpen: true } };
             volume = volume.WithFindingOf(observed.AttachmentOf(volume));
         }
@@ -264,7 +208,10 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
 
         if (step.Incarnation is { } fresh && volume.Replicas.All(one => one.Incarnation != fresh))
         {
-            ReplicaSpecification place = await cluster.PlaceAsync(volume, step, cancellationToken);
+            (uint node, string disk) =
+                new ReplicaPlacement(observed.State, volume, step, isAutomatic: false, observed.Rooms)
+                    .Choose();
+            var place = new ReplicaSpecification(node, fresh) { Disk = disk };
             (_, CommandAnswer trial) = ClusterMachine.Apply(
                 cluster.Metadata.State, new AddReplica(volume.Name, volume.Version, place));
             if (trial.Status is not (CommandStatus.Done or CommandStatus.Conflict))
@@ -282,27 +229,13 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         uint? node = request.Node is { } name ? DataNodeIn(cluster.Metadata.State, name).Id : null;
         ReplicaRecord? begun = volume.Replicas.FirstOrDefault(one =>
             one != leaving && !volume.IsWanted(one.Id) && one.Node == (node ?? one.Node) &&
-            !jobs.All.SelectMany(job => job.Steps).Any(
-                step => step.Incarnation == one.Incarnation || step.Leaving == one));
+            !jobs.All.SelectMany(job => job.Steps).Any(step => step.Names(one)));
         JobStep step = JobStep.NewReplica(volume, leaving);
         return step with
         {
             Node = node, WriteQuorum = request.WriteQuorum, DropsSnapshots = request.DropSnapshots,
             Incarnation = begun?.Incarnation ?? step.Incarnation,
         };
-    }
-
-    private async Task<bool> IsThereAsync(uint node)
-    {
-        try
-        {
-            _ = await cluster.AskAsync(node, NodeRpcs.Report, null, CancellationToken.None);
-            return true;
-        }
-        catch (CommandException)
-        {
-            return false;
-        }
     }
 
     private static void RefuseQuorum(int count, ReplicaRequest request)

@@ -41,7 +41,7 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
             cancellationToken);
         if (NewestOf(record, cluster.Metadata.State).IsChanging)
         {
-            await WithWriterAsync(record, _ => InForceAsync(volume, s_forceLimit));
+            await InForceAsync(record);
         }
 
         return await cluster.ChangedVolumeAsync(volume, cancellationToken);
@@ -94,8 +94,7 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
         if (settings.WriteQuorum is { } quorum && replicas == record.WholeGroup.Replicas.Count &&
             (record.IsChanging || record.WholeGroup.WriteQuorum != quorum))
         {
-            await WithWriterAsync(record, target => target.DecideAsync(
-                group => group with { WriteQuorum = quorum }));
+            await SetQuorumAsync(record, quorum);
         }
 
         if (settings.Degrade == DegradePolicy.Auto)
@@ -141,7 +140,7 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
 
         return Polling.AskAsync(
             () => NewestOf(volume, cluster.Metadata.State), static now => now.IsChanging,
-            JobWork.GoneAfter, time);
+            s_latchLimit / 2, time);
     }
 
     // Returns the command that records the new size; null if the volume has that size.
@@ -210,10 +209,8 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
         if (record is { IsLatched: true, Standing: VolumeStanding.Ready, IsComplete: true } &&
             observed.OpenIn(record, record.WholeGroup) == record.WholeGroup.Replicas.Count)
         {
-            await WithWriterAsync(record, _ => Polling.AskAsync(
-                () => cluster.Metadata.State.Volume(volume), static now =>
-                    now is { IsLatched: true }, s_latchLimit,
-                time));
+            await using var writer = new WriterLease(cluster, record, "a change of its settings");
+            _ = await writer.UntilAsync((_, now) => !now.IsLatched, s_latchLimit, cancellationToken);
         }
     }
 
@@ -243,36 +240,55 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
                 to.Id, NodeRpcs.Attach, cluster.PeerRequestFor(volume, before, to), cancellationToken);
         }
 
-        await WithWriterAsync(record, _ => InForceAsync(volume, s_forceLimit));
+        await InForceAsync(record);
     }
 
-    private async Task WithWriterAsync(VolumeRecord volume, Func<VolumeWork, Task> change)
+    // A change of the voters that is under way is the planner's to finish, and so is this one if it fails.
+    private async Task SetQuorumAsync(VolumeRecord record, int quorum)
     {
-        bool isDetached = NewestOf(volume, cluster.Metadata.State).Attachment is null;
-        var target = new VolumeWork(
-            cluster, volume, new JobWork((_, _) => { }, () => true, time, CancellationToken.None), time);
-        try
+        static bool IsOpen(ObservedCluster observed, VolumeRecord now) => observed.IsSettled(now) &&
+            now.Configuration.Next?.Replicas.SequenceEqual(now.Configuration.Group.Replicas) != false;
+
+        await using var writer = new WriterLease(cluster, record, "a change of its quorum");
+        while (await writer.UntilAsync(IsOpen, s_forceLimit))
         {
-            _ = await target.LookAsync();
-            await change(target);
-        }
-        finally
-        {
-            if (isDetached)
+            ObservedCluster observed = await cluster.ReadForAsync(record.Name, CancellationToken.None);
+            VolumeRecord volume = NewestOf(record, observed.State);
+            if (!IsOpen(observed, volume))
             {
-                await target.ReleaseAsync();
+                continue;
             }
+
+            if (GroupChange.Next(volume, now => now with { WriteQuorum = quorum }, out var step)
+                is { } problem)
+            {
+                throw new CommandException(ExitCode.Busy, problem);
+            }
+
+            if (step is null)
+            {
+                return;
+            }
+
+            if (!volume.IsChanging && observed.ProblemOfQuorum(volume, step.Next) is { } shortage)
+            {
+                throw new CommandException(ExitCode.TimedOut, shortage);
+            }
+
+            _ = await writer.WriterAsync(s_forceLimit, CancellationToken.None);
+            _ = await cluster.TryExecuteAsync(step, volume, CancellationToken.None);
         }
+
+        throw new CommandException(ExitCode.TimedOut,
+            $"a change of volume {record.Name} does not come into force",
+            $"see 'qublk volume explain {record.Name}'");
     }
 
-    private async Task InForceAsync(string volume, TimeSpan limit)
+    private async Task InForceAsync(VolumeRecord record)
     {
-        bool isLate = await Polling.AskAsync(
-            () => cluster.Metadata.State.Volume(volume), static now =>
-                now?.InForce < now?.Configuration.Number,
-            limit, time) is { } volumeNow &&
-            volumeNow.InForce < volumeNow.Configuration.Number;
-        if (isLate)
+        string volume = record.Name;
+        await using var writer = new WriterLease(cluster, record, "a change of its configuration");
+        if (!await writer.UntilAsync((_, now) => now.InForce == now.Configuration.Number, s_forceLimit))
         {
             throw new CommandException(ExitCode.TimedOut,
                 $"the change of volume {volume} is recorded but not in force yet: it takes effect when " +

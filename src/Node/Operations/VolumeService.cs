@@ -165,8 +165,11 @@ internal sealed class VolumeService(
         if (record.Standing != VolumeStanding.Deleting)
         {
             await cluster.ReleaseFillingAsync(record, cancellationToken);
-            await cluster.UpdateAsync(
-                state => PrepareDeletionAsync(NewestOf(record, state), cancellationToken), cancellationToken);
+            await cluster.UpdateDetachedAsync(
+                record,
+                now => now.Standing == VolumeStanding.Deleting ? null
+                    : new ChangeVolume(volume, now.Version) { Standing = VolumeStanding.Deleting },
+                cancellationToken);
             record = NewestOf(record, cluster.Metadata.State);
         }
 
@@ -227,27 +230,12 @@ internal sealed class VolumeService(
 
         if (request.Name != volume)
         {
-            await cluster.UpdateVolumeAsync(
+            await cluster.UpdateDetachedAsync(
                 record, now => new RenameVolume(volume, now.Version, request.Name), cancellationToken);
             events.Add("volume-renamed", request.Name, $"volume {volume} is named {request.Name} now");
         }
 
         return await cluster.ChangedVolumeAsync(request.Name, cancellationToken);
-    }
-
-    // A job that nobody has asked for makes way. That changes the record, so the command is refused once,
-    // and built again.
-    private async Task<ClusterCommand?> PrepareDeletionAsync(
-        VolumeRecord volume, CancellationToken cancellationToken)
-    {
-        if (!volume.Policies.IsProtected && jobs.All.Any(
-            job => job is { IsUnasked: true, Steps: [var step, ..] } && step.Volume == volume.Id))
-        {
-            await cluster.ReleaseAsync(volume.Name, isOwn: true, cancellationToken);
-        }
-
-        var change = new ChangeVolume(volume.Name, volume.Version) { Standing = VolumeStanding.Deleting };
-        return volume.Standing == VolumeStanding.Deleting ? null : change.For(volume.Id);
     }
 
     // A volume that may begin degraded also counts the nodes that take no replica just now.

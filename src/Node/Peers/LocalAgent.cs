@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
@@ -24,8 +23,7 @@ internal sealed class LocalAgent(
 
     public required ILocalSnapshots Snapshots { get; init; }
 
-    /// <summary>The progress of the recorded jobs that this node carries out, by job.</summary>
-    public ConcurrentDictionary<ulong, JobProgressReport> Jobs { get; } = [];
+    public NodeWork Work { get; } = new();
 
     public void Map(RpcRoutes routes)
     {
@@ -36,6 +34,11 @@ internal sealed class LocalAgent(
         routes.Map(NodeRpcs.Attach, AttachAsync);
         routes.MapOrder(NodeRpcs.Detach, DetachAsync);
         routes.MapOrder(NodeRpcs.Scrub, ScrubAsync);
+        routes.MapOrder(NodeRpcs.StopScrub, request =>
+        {
+            Array.Find(volumes.All, one => one.Name == request.Volume)?.Scrubber.Stop();
+            return Task.CompletedTask;
+        });
         routes.Map(NodeRpcs.Renew, RenewAsync);
     }
 
@@ -44,7 +47,7 @@ internal sealed class LocalAgent(
         StorageReport storage = await replicas.ReportAsync(metadata.State, only);
         IReadOnlyList<DiskView> disks = storage.Disks;
         IReadOnlyDictionary<ReplicaName, long> snapshots = Snapshots.OwnBytes();
-        return new NodeReport
+        return Work.AddTo(new NodeReport
         {
             Node = directory.Identity!.Node,
             Version = ProgramVersion.Text,
@@ -64,7 +67,6 @@ internal sealed class LocalAgent(
             OrphanBytes = storage.Orphans.Values.Sum(),
             MaxReplicas = NodeReplicas.Limit,
             DecidesRemovals = true,
-            Jobs = [.. Jobs.Values],
             Replicas = [.. storage.Replicas.Select(status =>
                 snapshots.TryGetValue(status.Name, out long bytes)
                     ? status with { SnapshotBytes = bytes } : status)],
@@ -73,7 +75,7 @@ internal sealed class LocalAgent(
             Control = control.Notes,
             ScheduleSpaceBytes =
                 disks.ToDictionary(disk => disk.Name, Snapshots.ScheduleSpaceOf, StringComparer.Ordinal),
-        };
+        });
     }
 
     private async Task<Nothing> MakeReplicaAsync(

@@ -33,6 +33,31 @@ internal static class RestoreRequests
         return await Task.WhenAll(asked.Where(one => one.IsCompletedSuccessfully));
     }
 
+    /// <summary>Refuses a new replica whose data would cost a snapshot.</summary>
+    public static async Task AdmitReplicaAsync(
+        this ClusterAccess cluster, VolumeRecord volume, CopyTarget target, long bytes,
+        CancellationToken ended)
+    {
+        ReplicaSpace space;
+        try
+        {
+            space = await cluster.AskAsync(
+                target.Node, SnapshotRpcs.Space, new(new(volume.Id, 0), null, false) { Disk = target.Disk },
+                ended);
+        }
+        catch (CommandException)
+        {
+            // An older release cannot tell, and a node or disk that is out of order fails the next step.
+            return;
+        }
+
+        ReplicaSpace[] disks = [space with { Cost = new(bytes), OlderPointBytes = null }];
+        if (SpaceAdmission.ProblemOf(disks, writeQuorum: 0, disks) is { } problem)
+        {
+            throw NoSpace(problem);
+        }
+    }
+
     public static CommandException NoSpace(string problem) =>
         new(ExitCode.Failure, problem) { Reason = Reasons.NoSpace };
 

@@ -57,7 +57,7 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
             await using var snapshot = new ReplicatedImage(
                 cluster.Node.Rpcs, cluster.Metadata.State, cluster.Node.Identity.Node, source, except: null);
             using var target = new RestoredVolume(
-                cluster, served, volume, state => state.VolumeWithId(volume.Id)?.Restore?.Id == id);
+                cluster, served, volume, state => state.VolumeWithId(volume.Id)?.Restore == volume.Restore);
             VolumeRestore restore = own.Restore = new(snapshot, target);
 
             // A replica that was added after the snapshot cannot tell what has changed since.

@@ -47,23 +47,39 @@ internal sealed class RollbackService(
         // Scheduled snapshots make way for the undo snapshot, unless they are being read.
         await using var held = await HeldCopies.OpenAsync(_cluster, targets, time, cancellationToken);
 
+        // While one writer lasts, its epoch proves that no user has written since the undo snapshot.
+        await using var writers = new WriterLeases(_cluster, "a rollback");
+        Array.ForEach(targets, one => writers.Of(one.Volume));
+
         // A volume that is half rolled back keeps the snapshot of its first rollback.
         string[] whole =
             [.. targets.Select(one => one.Volume).Where(one => one.IsComplete).Select(one => one.Name)];
         IReadOnlyList<SnapshotView> undo =
             request.SkipsUndo || whole.Length == 0 ? [] : await KeepPresentAsync(whole, cancellationToken);
-        _ = await _cluster.ExecuteAsync(
-            new BeginRollback([.. parts.Select(part =>
-                undo.FirstOrDefault(
-                    one => $"{SnapshotRules.Mark(one.Mark).Volume}" == part.Restore.Source.Volume)
-                is { } kept
-                    ? new Rollback(part.Restore with { Undo = kept.Name },
-                        SnapshotRules.Mark(kept.Mark).Epoch) : part)]),
-            cancellationToken);
+        await BeginAsync(parts, undo);
         ClusterState state = _cluster.Metadata.State;
         return await operations.Jobs.BeginAsync(
             JobRecord.Restore([.. targets.Select(one => ClusterAccess.NewestOf(one.Volume, state))]),
             CancellationToken.None);
+    }
+
+    private async Task BeginAsync(Rollback[] parts, IReadOnlyList<SnapshotView> undo)
+    {
+        Rollback WithUndo(Rollback part) => undo.FirstOrDefault(
+            one => $"{SnapshotRules.Mark(one.Mark).Volume}" == part.Restore.Source.Volume) is { } kept
+            ? new(part.Restore with { Undo = kept.Name }, SnapshotRules.Mark(kept.Mark).Epoch) : part;
+
+        try
+        {
+            _ = await _cluster.ExecuteAsync(new BeginRollback([.. parts.Select(WithUndo)]), default);
+        }
+        catch (CommandException)
+        {
+            await Task.WhenAll(
+                undo.Select(one => snapshots.DeleteSnapshotAsync(one.Volume, one.Name, default)))
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw;
+        }
     }
 
     private async Task<Rollback> PlanAsync(

@@ -27,10 +27,8 @@ internal sealed class SnapshotPlanner(
     // For a volume that was just attached or has just moved, and for its replicas to get in sync.
     private static readonly TimeSpan s_readyLimit = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan s_yieldLimit = TimeSpan.FromSeconds(1);
 
-    private readonly HashSet<string> _attached = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, long> _lostAt = new(StringComparer.Ordinal);
+    private readonly WriterLeases _writers = new(cluster, "a snapshot");
     private int _looksForAll;
 
     /// <summary>Whether the nodes allow snapshots with several copies, which the metadata records.</summary>
@@ -78,9 +76,7 @@ internal sealed class SnapshotPlanner(
         }
         finally
         {
-            await Task.WhenAll(
-                _attached.Select(name => cluster.ReleaseAsync(name, isOwn: true, CancellationToken.None)))
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await _writers.DisposeAsync();
         }
     }
 
@@ -105,6 +101,7 @@ internal sealed class SnapshotPlanner(
             // The writer vouches for the cut, so an attached volume needs no majority of the voters.
             (ClusterState state, _) = await cluster.NewestAsync(cancellationToken);
             VolumeRecord[] volumes = [.. request.Volumes.Select(name => Checked(VolumeIn(state, name)))];
+            Array.ForEach(volumes, volume => _writers.Of(volume));
             if (request.Node is { } node)
             {
                 _ = NodeIn(state, node);
@@ -120,7 +117,7 @@ internal sealed class SnapshotPlanner(
                 return (state, new SnapshotCoordinator(cluster.Node.Rpcs, members!, name, time));
             }
 
-            VolumeRecord[] detached = [.. volumes.Where(IsToAttach)];
+            VolumeRecord[] detached = [.. volumes.Where(volume => volume.Attachment is null)];
             if (detached.Length > 0)
             {
                 await Task.WhenAll(detached.Select(AttachAsync));
@@ -130,23 +127,6 @@ internal sealed class SnapshotPlanner(
                 await Task.Delay(s_lookPause, time, cancellationToken);
             }
         }
-    }
-
-    // A temporary attachment that has gone may have made way for an operator's, which must not be raced.
-    private bool IsToAttach(VolumeRecord volume)
-    {
-        if (volume.Attachment is not null)
-        {
-            return false;
-        }
-
-        if (_attached.Add(volume.Name))
-        {
-            return true;
-        }
-
-        _ = _lostAt.TryAdd(volume.Name, time.GetTimestamp());
-        return time.GetElapsedTime(_lostAt[volume.Name]) > s_yieldLimit && _lostAt.Remove(volume.Name);
     }
 
     private string NameAmong(SnapshotInventory inventory)
@@ -273,20 +253,6 @@ internal sealed class SnapshotPlanner(
     }
 
     // This node is preferred, because another may run an older release.
-    private async Task AttachAsync(VolumeRecord volume)
-    {
-        NodeRecord node = cluster.Metadata.State.Node(cluster.Node.Identity.Node) is { TakesData: true } own
-            ? own : await cluster.NextHolderAsync(volume, leaving: null);
-        try
-        {
-            _ = await cluster.AskAsync(
-                node.Id, NodeRpcs.Attach, new PeerAttachRequest { Volume = volume.Name },
-                CancellationToken.None);
-        }
-        catch (CommandException busy) when (busy.Code == ExitCode.Busy)
-        {
-            // Somebody else has attached it, and that writer serves as well.
-            await Task.Delay(s_lookPause, time);
-        }
-    }
+    private Task AttachAsync(VolumeRecord volume) => _writers.Of(volume).AttachAsync(
+        cluster.Metadata.State.Node(cluster.Node.Identity.Node) is { TakesData: true } own ? own : null);
 }

@@ -97,11 +97,7 @@ internal sealed partial class StandbyLoop(
             round = new StandbyRound(standby, sites);
             Task running = round.RunAsync();
             await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (!over.IsCancellationRequested)
-            {
-                await sites.ReleaseAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            }
-
+            await sites.ReleaseAsync();
             await running;
             if (standby.Failure() is not null && !standby.IsSwitching)
             {

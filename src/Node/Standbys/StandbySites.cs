@@ -23,6 +23,7 @@ internal sealed class StandbySites(
     private readonly ClusterAccess _cluster = operations.Cluster;
     private readonly SourceCluster _source = operations.Cluster.Host.Connect(standby.Access);
     private readonly SourceRequest _sources = new([.. standby.Members.Select(member => member.Source)]);
+    private readonly WriterLeases _writers = new(operations.Cluster, "a standby's round");
     private SnapshotReading[] _readings = [];
 
     public ClusterState State => _cluster.Metadata.State;
@@ -112,7 +113,7 @@ internal sealed class StandbySites(
                 volume.Name, new ResizeRequest(cut.SizeBytes), ended, followsSource: true);
         }
 
-        NodeRecord writer = await WriterAsync(volume);
+        NodeRecord writer = await _writers.Of(volume).WriterAsync(s_serveLimit, ended);
         var request = new PeerPullRequest(new(volume.Name, volume.Id), round, standby.Access, cut);
         while (!_readings.Any(reading => reading.HasLapsed))
         {
@@ -129,20 +130,7 @@ internal sealed class StandbySites(
             ExitCode.TimedOut, $"the source cluster has not answered for {cut.LeaseSeconds} s");
     }
 
-    /// <summary>Ends the writers that no job and no resync needs.</summary>
-    public async Task ReleaseAsync()
-    {
-        foreach (VolumeRecord volume in State.StandbyOf(standby.Members[0].Volume)?.VolumesIn(State) ?? [])
-        {
-            if (volume.Attachment is not null &&
-                !operations.Jobs.All.Any(job => job.Steps.Any(step => step.Volume == volume.Id)) &&
-                (await _cluster.LookAtAsync(volume.Name)).AttachmentOf(volume)?.Places
-                    .Any(place => place.Stage == ReplicaStage.Resyncing) != true)
-            {
-                await _cluster.ReleaseAsync(volume.Name, isOwn: true, ended);
-            }
-        }
-    }
+    public Task ReleaseAsync() => _writers.DisposeAsync();
 
     public void Dispose() => _source.Dispose();
 
@@ -172,20 +160,5 @@ internal sealed class StandbySites(
                     node, SnapshotRpcs.Delete, new PeerDeleteRequest(id, SparesRead: false), ended);
             }
         }
-    }
-
-    private async Task<NodeRecord> WriterAsync(VolumeRecord volume)
-    {
-        var target = new VolumeWork(
-            _cluster, volume, new JobWork((_, _) => { }, () => true, time, ended), time);
-        for (long start = time.GetTimestamp(); time.GetElapsedTime(start) < s_serveLimit;)
-        {
-            if (await target.WriterAsync() is { } writer)
-            {
-                return writer;
-            }
-        }
-
-        throw new CommandException(ExitCode.TimedOut, $"volume {volume.Name} is not served");
     }
 }

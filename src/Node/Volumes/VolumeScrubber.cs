@@ -10,6 +10,8 @@ namespace Ublk.Node.Volumes;
 /// <summary>Runs the scrubs of an attached volume, and says what they find.</summary>
 internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attachment, LocalWriter local)
 {
+    private volatile bool _isStopped;
+
     /// <summary>The running or the last scrub; null before the first.</summary>
     public ScrubState? State { get; private set; }
 
@@ -32,9 +34,11 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
         {
             IsRunning = true, BeganAt = now, Result = null,
         };
-        State = begun;
+        (State, _isStopped) = (begun, false);
         _ = ScrubAsync(volume, begun);
     }
+
+    public void Stop() => _isStopped = true;
 
     private async Task ScrubAsync(ClusterVolumeTarget volume, ScrubState begun)
     {
@@ -43,7 +47,8 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
         long? first = null;
         try
         {
-            ScrubReport report = await volume.ScrubAsync(OptionsFor(before), difference =>
+            ScrubOptions options = OptionsFor(before) with { IsStopped = () => _isStopped };
+            ScrubReport report = await volume.ScrubAsync(options, difference =>
             {
                 first ??= difference.OffsetBytes;
                 attachment.Tell("scrub-difference", Describe(difference));

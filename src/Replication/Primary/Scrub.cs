@@ -54,6 +54,11 @@ internal sealed class Scrub
             return;
         }
 
+        if (_next < _world.Regions && _world.Options.IsStopped?.Invoke() == true)
+        {
+            (_next, _report) = (int.MaxValue, _report with { IsBrokenOff = true });
+        }
+
         _world.Now = now;
         bool isBusy = false;
         foreach (ScrubRegion region in _regions)

@@ -18,6 +18,9 @@ public sealed record ScrubOptions
 
     /// <summary>Replicas that may have copied known damage. They do not vote.</summary>
     public ReplicaMask Copies { get; init; }
+
+    /// <summary>Once it returns true, no further region is begun.</summary>
+    public Func<bool>? IsStopped { get; init; }
 }
 
 /// <summary>What became of blocks that differed.</summary>
@@ -64,6 +67,6 @@ public sealed record ScrubReport
     /// <summary>Blocks that still differ.</summary>
     public long BlocksNotRepaired { get; init; }
 
-    /// <summary>Whether the volume stopped serving before the scrub finished.</summary>
+    /// <summary>Whether the scrub was stopped, or the volume stopped serving before its end.</summary>
     public bool IsBrokenOff { get; init; }
 }

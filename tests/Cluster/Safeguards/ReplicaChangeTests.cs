@@ -1,4 +1,4 @@
-using Ublk.Node.Operations;
+using Ublk.Node.Upkeep;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Ublk.Tests.Cluster.Snapshots;
@@ -20,7 +20,7 @@ public sealed class ReplicaChangeTests
         await cluster.Beta.KillAsync();
 
         // Nothing is to happen, for longer than a lost replica keeps its vote.
-        await Task.Delay(2 * JobWork.GoneAfter);
+        await Task.Delay(TimeSpan.FromMilliseconds(2 * Goal.GoneMs));
         Assert.Equal(1, await cluster.VotersAsync("db"));
         await cluster.Beta.StartAsync();
         (await alpha.FillAsync("db", 1, seed: 2)).CopyTo(bytes, 0);

@@ -33,18 +33,8 @@ internal enum ControlMistake
     EpochNotCompared,
     /// <summary>A failed action is never retried.</summary>
     NeverTriedAgain,
-    /// <summary>Replicas are given up as soon as their node is silent.</summary>
-    RebuiltAtOnce,
-    /// <summary>A replica is given up although too few others are in sync.</summary>
-    InSyncIgnored,
-    /// <summary>A change that a dead node began is never finished.</summary>
-    UnfinishedLeft,
-    /// <summary>The replicas of a node in maintenance are rebuilt like those of a lost one.</summary>
-    MaintenanceIgnored,
     /// <summary>A witness gets a volume.</summary>
     WitnessChosen,
-    /// <summary>An excluded replica on a lost node is treated as a learner, and so never rebuilt.</summary>
-    ExcludedIsForgotten,
 }
 
 /// <summary>Selects the mistake that the edited sources make.</summary>

@@ -30,7 +30,9 @@ public sealed class NewNodeTests
         }
 
         Assert.Empty(Pass(_cluster.State, _options.RebuildMs - 1000));
-        Assert.IsType<ForgetAction>(Assert.Single(Pass(_cluster.State, 2000)));
+        Assert.False(_controller.IsLost(4, _nowMs));
+        _ = Pass(_cluster.State, 2000);
+        Assert.True(_controller.IsLost(4, _nowMs));
     }
 
     private static Heartbeat BeatOf(uint node) => new()

@@ -11,7 +11,6 @@ namespace Ublk.Tests.Unit.Control;
 /// </summary>
 public sealed class PairControlTests
 {
-    private const long LostMs = 700_000;
     private static readonly uint[] s_voters = [1, 2, 3];
 
     private readonly ClusterWorld _world = ClusterWorld.WithPair(4);
@@ -63,16 +62,6 @@ public sealed class PairControlTests
         _world.Regroup(new GroupRecord([1, 2, 3], 2));
         _world.Enforce(_world.Exclusion(2, 3));
         Assert.Equal(4u, ForecastOf(2).TakeOvers["v"].Node);
-    }
-
-    [Fact]
-    public void AnExcludedReplicaIsRebuiltOnASpareNodeAndNeverForgotten()
-    {
-        _world.Enforce(_world.Exclusion(2));
-        Assert.Empty(Pass(LostMs, 2, 3));
-        Assert.Contains(_controller.Notes, note => note.Text.EndsWith(
-            "no other node is available for the replica", StringComparison.Ordinal));
-        Assert.Equal(1u, Assert.IsType<RebuildAction>(Assert.Single(Pass(1000, 2, 3, 4))).Replica);
     }
 
     private void Waits(string why)

@@ -49,12 +49,12 @@ public sealed class ReplicaUpkeepTests
     }
 
     [Fact]
-    public void OnlyADetachedVolumeWithAQuorumIsRebuilt()
+    public void OnlyAVolumeWithAQuorumIsRebuilt()
     {
         FactsBuilder lacking = FactsBuilder.Healthy.Away("gamma");
         Assert.Equal((3u, 4u, 0), Next(lacking.Detached(), away: [3], lost: [3]));
         Assert.Null(Next(lacking.Detached(), away: [3]));
-        Assert.Null(Next(lacking, away: [3], lost: [3]));
+        Assert.Equal((3u, 4u, 0), Next(lacking, away: [3], lost: [3]));
         Assert.Null(Next(FactsBuilder.Healthy.Detached(), lost: [3]));
         Assert.Null(Next(lacking.Away("beta").Detached(), away: [2, 3], lost: [2, 3]));
     }
@@ -86,11 +86,30 @@ public sealed class ReplicaUpkeepTests
             .. _world.State.Nodes.Select(node => node.Id).Except(away ?? [])
                 .Select(id => new NodeCapacity(id, 1L << 40)),
         ];
-        UpkeepStep? step = new ReplicaUpkeep(_world.State, rooms, volume.Facts.Record, volume.Facts.View)
+        VolumeRecord record = volume.Facts.Record;
+        var upkeep = new ReplicaUpkeep(_world.State, record, volume.Facts.View.Replicas)
         {
-            Lost = lost ?? [], WithSnapshots = withSnapshots ?? [], IsSettled = isSettled,
-        }.Next();
-        Assert.True(step is null || ReplicaUpkeep.MayBeDue(volume.Facts.Record, lost ?? [], isSettled));
-        return step is null ? null : (step.Leaving?.Id, step.Node, step.WriteQuorum);
+            IsLost = replica => lost?.Contains(replica.Node) == true,
+            HasUnrecordedSnapshots = replica => withSnapshots?.Contains(replica.Id) == true,
+            IsSettled = isSettled,
+        };
+        foreach (JobStep step in upkeep.Steps().Where(one => one.Obstacle is null).Select(one => one.Step))
+        {
+            Assert.True(
+                step.IsLeavingLost || ReplicaUpkeep.DiffersFromPolicies(_world.State, record, isSettled));
+            Assert.True(step.IsLeavingLost || ReplicaUpkeep.IsStillWanted(_world.State, record, step));
+            if (step.Kind == JobStepKind.RemoveReplica)
+            {
+                return (step.Leaving?.Id, null, step.WriteQuorum);
+            }
+
+            var placement = new ReplicaPlacement(_world.State, record, step, isAutomatic: true, rooms);
+            if (placement.TryChoose(out CopyTarget target) is null)
+            {
+                return (step.Leaving?.Id, target.Node, step.WriteQuorum);
+            }
+        }
+
+        return null;
     }
 }

@@ -1,0 +1,184 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
+using Ublk.Node.Snapshots;
+using Ublk.Node.Snapshots.Storage;
+using Ublk.Node.Upkeep;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Runtime;
+using Ublk.Replication.Snapshots;
+using static Ublk.Node.Upkeep.Decision;
+
+namespace Ublk.Node.Damage;
+
+/// <summary>Has the writer compare a volume's replicas, and the nodes verify its snapshots.</summary>
+internal sealed class ScrubPlan(Goal goal, DueStep due)
+{
+    private readonly VolumeRecord _volume = goal.Volume, _first = goal.Memory.First!;
+
+    public Decision Next()
+    {
+        // Snapshots may share damaged blocks, so they are verified after a finding too.
+        Decision images = CheckImages(readsLoneReplica: _first.Damage is not null);
+        if (images is not End { Code: 0 or ExitCode.BadImage } compared)
+        {
+            return images;
+        }
+
+        if ((goal.Ask(
+            "snapshots", "verifying the snapshots", VerifyCopiesAsync, out var reports,
+            all => all.All(one => one.Report?.IsDone != false)) ?? SnapshotPlans.NeedCopies(goal))
+                is { } busy)
+        {
+            return busy;
+        }
+
+        string[] damaged = [.. reports.SelectMany(
+            one => one.Report?.Damaged ?? [], (one, name) => $"{_volume.Name}@{name} on node {one.Node}")];
+        if (compared.Code != 0 || damaged.Length > 0)
+        {
+            return compared.Code != 0 ? compared : new End(
+                $"copies of snapshots are damaged, and cannot be repaired: {string.Join(", ", damaged)}; " +
+                $"see 'qublk snapshot list {_volume.Name}'", ExitCode.BadImage);
+        }
+
+        if (!goal.HasDone("tell"))
+        {
+            return goal.Act("tell", "finishing", (operations, _) => LastSuccessStore.TellScrubAsync(
+                operations.Cluster.Node, _volume,
+                DateTimeOffset.FromUnixTimeMilliseconds(goal.Round.UnixMs)));
+        }
+
+        return reports.Length == 0 ? compared : new End(
+            $"{compared.Text}; verified {reports.Sum(one => one.Report?.Checked)} copies of snapshots, and " +
+            $"repaired {reports.Sum(one => one.Report?.Repaired)}" + string.Concat(reports
+                .Where(one => one.Report is null)
+                .Select(one => $"; the copies on node {one.Node} were not verified")));
+    }
+
+    /// <summary>Only a scrub shows that a restore has removed the damage from every replica.</summary>
+    public Decision After(Decision restore)
+    {
+        bool wasDamaged = _first.Restore is { IsFull: true } || _volume.ImageDamage().Any();
+        if (restore is not End { Code: 0 } || !wasDamaged)
+        {
+            return restore;
+        }
+
+        return CheckImages(readsLoneReplica: true) switch
+        {
+            End { Code: 0 } => restore,
+            End failure => failure with
+            {
+                Text = $"the volume may still be damaged: {failure.Text}. Otherwise {restore.Text}",
+            },
+            var checking => checking,
+        };
+    }
+
+    // Fails unless it clears the findings that the volume had at the beginning.
+    private Decision CheckImages(bool readsLoneReplica)
+    {
+        bool isLone = readsLoneReplica && _volume.WholeGroup.Replicas.Count == 1;
+        if (!goal.HasDone("images") && (goal.NeedWriter() ?? (isLone ? null : NeedComparison())) is { } busy)
+        {
+            return busy;
+        }
+
+        if (goal.Ask<End>(
+            "images", isLone ? "reading the only replica" : "comparing the replicas",
+            isLone ? ReadAllAsync : RecordAsync, out End result) is { } acting)
+        {
+            return acting;
+        }
+
+        return result.Code != 0 || !_volume.ImageDamage().Intersect(_first.ImageDamage()).Any()
+            ? result : new End(
+            $"{result.Text}; the known damage is cleared only when all replicas are compared, " +
+            goal.SeeExplain, ExitCode.BadImage);
+    }
+
+    // A writer that has restarted or taken over knows of no scrub, and begins again.
+    private Decision? NeedComparison()
+    {
+        AttachmentReport writer = goal.Writer!;
+        foreach (ReplicaRecord replica in _volume.Replicas)
+        {
+            goal.Round.Budget.Take(goal.Memory, replica.Node, replica.Disk, sender: null);
+        }
+
+        if (writer.Scrub is { } scrub)
+        {
+            return scrub.IsRunning ? new Progress("comparing the replicas") : null;
+        }
+
+        // Its replicas get some time to return, so that all are compared.
+        bool isResyncing = goal.IsResyncing();
+        bool isLate =
+            goal.UnchangedMs("ready", (writer.Epoch, isResyncing)) > 2 * Goal.GoneMs && !isResyncing;
+        return !isLate && writer.Places.Any(place => place.Stage != ReplicaStage.InSync)
+            ? new Progress("waiting until its replicas are in sync")
+            : goal.Ask("begin", "comparing the replicas", BeginAsync, out bool _, _ => false);
+    }
+
+    // The next round sees whether it has begun.
+    private async Task<bool> BeginAsync(ClusterAccess cluster, CancellationToken ended)
+    {
+        await ((Task)cluster.AskAsync(_volume.Attachment!.Node, NodeRpcs.Scrub, new(_volume.Name), ended))
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return true;
+    }
+
+    // A scrub that has found damage has run all the same: another one at once would find no more.
+    private async Task<End> RecordAsync(ClusterAccess cluster, CancellationToken ended)
+    {
+        (ScrubState scrub, IReadOnlyList<PlaceReport> places) = (goal.Writer!.Scrub!, goal.Writer.Places);
+        if (_volume.Policies.Scrub is not null && !scrub.IsBrokenOff && places.Count > 1 &&
+            places.All(place => place.Stage == ReplicaStage.InSync))
+        {
+            await cluster.ChangePoliciesAsync(
+                _volume,
+                now => now.Policies.Scrub is not { } schedule ? now.Policies
+                    : now.Policies with { Scrub = schedule with { LastMs = goal.Round.UnixMs } },
+                ended);
+        }
+
+        return scrub.IsClean
+            ? new(scrub.Result!) : new($"{scrub.Result}; {goal.SeeExplain}", ExitCode.BadImage);
+    }
+
+    private async Task<End> ReadAllAsync(ClusterAccess cluster, CancellationToken ended)
+    {
+        ReplicaRecord replica = ClusterAccess.ReplicaIn(_volume, _volume.WholeGroup.Replicas[0]);
+        StreamPoint point = await cluster.AskAsync(
+            _volume.Attachment!.Node, SnapshotRpcs.Position, new(new(_volume.Name, _volume.Id), false),
+            ended);
+        await using RemoteReading cut = await cluster.CutAsync(_volume, replica, point, ended);
+        byte[] buffer = new byte[Math.Min(IFrozenImage.MaxReadBytes, cut.SizeBytes)];
+        foreach (ByteRange piece in DataRanges.Pieces(await cut.DataAsync(ended), buffer.Length))
+        {
+            await cut.ReadAsync(piece.OffsetBytes, buffer.AsMemory(0, (int)piece.LengthBytes), ended);
+        }
+
+        await cluster.ReportDamageAsync(_volume, [], _volume.ImageDamage());
+        return new End("read all data of the only replica");
+    }
+
+    private Task<(string Node, CopyScrubReport? Report)[]> VerifyCopiesAsync(
+        ClusterAccess cluster, CancellationToken ended) => Task.WhenAll(_volume.Snapshots
+        .SelectMany(one => one.CopiesIn(goal.State)).Select(place => place.Node).Distinct()
+        .Select(async node =>
+        {
+            var request = new PeerCopyScrubRequest(_volume.Id, $"{due.Job.Id}-{due.Job.BeganAtMs}");
+            string name = goal.State.Node(node)!.Name;
+            try
+            {
+                return (name, await cluster.AskAsync(node, SnapshotRpcs.Scrub, request, ended));
+            }
+            catch (CommandException)
+            {
+                return (name, (CopyScrubReport?)null);
+            }
+        }));
+}

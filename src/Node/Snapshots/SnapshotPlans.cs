@@ -1,0 +1,81 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
+using Ublk.Node.Snapshots.Storage;
+using Ublk.Node.Upkeep;
+using static Ublk.Node.Upkeep.Decision;
+
+namespace Ublk.Node.Snapshots;
+
+/// <summary>The planner's decisions about snapshots. The nodes do the work. No I/O.</summary>
+internal static class SnapshotPlans
+{
+    /// <summary>
+    /// Keeps a volume's restore going, however long nodes are away: a part of it is useless.
+    /// </summary>
+    public static Decision Restore(Goal goal)
+    {
+        (VolumeRecord volume, RestoreRecord? first) = (goal.Volume, goal.Memory.First!.Restore);
+        if (volume.Restore is not { } restore || first is null)
+        {
+            return new End(first is null ? "it has the contents of its snapshot"
+                : $"it has the contents of snapshot {first.Title}{WayBack(volume, first)}");
+        }
+
+        if (restore.Source != first.Source)
+        {
+            return new End(
+                $"a rollback to snapshot {restore.Title} has taken this one's place", ExitCode.Busy);
+        }
+
+        if (restore.Problem is { } problem)
+        {
+            return new End($"{problem}; {goal.SeeExplain}", ExitCode.BadImage);
+        }
+
+        Decision decision = goal.NeedWriter() ?? goal.Ask(
+            "restore", $"writing what differs from snapshot {restore.Title}",
+            (cluster, ended) => ContinueAsync(cluster, volume, ended), out double part, _ => false)! with
+        {
+            Part = part,
+        };
+        return decision is End or Wait ? new Wait(decision.Text, LimitMs: null) : decision;
+    }
+
+    /// <summary>The replicas have made the copies that they can make.</summary>
+    public static Decision? NeedCopies(Goal goal) => goal.Volume.StoredSnapshots is null ? null : goal.Ask(
+        "copies", "copying snapshots", (cluster, ended) => cluster.PendingCopiesAsync(goal.Volume, ended),
+        out int _, pending => pending == 0);
+
+    private static async Task<double> ContinueAsync(
+        ClusterAccess cluster, VolumeRecord volume, CancellationToken ended)
+    {
+        try
+        {
+            return await cluster.AskAsync(
+                volume.Attachment!.Node, SnapshotRpcs.Restore, new VolumeName(volume.Name, volume.Id), ended);
+        }
+        catch (CommandException failure) when (failure.Reason != Reasons.NoSpace)
+        {
+            // A writer that has failed a request may have lost earlier ones.
+            if (failure.Code == ExitCode.Failure)
+            {
+                await cluster.ReleaseAsync(volume.Name, isOwn: true, ended);
+            }
+
+            throw new CommandException(ExitCode.TimedOut, failure.Message);
+        }
+    }
+
+    private static string WayBack(VolumeRecord volume, RestoreRecord restore)
+    {
+        if (restore.Undo is not { } undo || volume.Snapshot(undo)?.Id == restore.Source.Snapshot)
+        {
+            return "";
+        }
+
+        return volume.Snapshot(undo) is { Copies.Count: > 0 }
+            ? $"; to undo that: qublk snapshot rollback {volume.Name}@{undo}"
+            : $"; that cannot be undone, because snapshot {volume.Name}@{undo} is gone";
+    }
+}

@@ -1,0 +1,98 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Admin;
+using Ublk.Node.Operations;
+
+namespace Ublk.Node.Upkeep;
+
+/// <summary>Withdraws the goal of a job. The planner then removes what the job has left.</summary>
+internal sealed class CancelService(ClusterAccess cluster, JobRegistry jobs)
+{
+    public void Map(AdminRoutes routes) =>
+        routes.Map(ClusterApi.CancelJob, call => CancelAsync(ulong.Parse(call[PathParameter.JobId])));
+
+    private async Task<JobView> CancelAsync(ulong id)
+    {
+        ClusterState state = await cluster.Metadata.ReadAsync();
+        JobRecord job = jobs.Required(id);
+
+        // Each step is ended as one that has failed, which older releases understand too.
+        while (jobs.Find(id) is { IsRunning: true } now)
+        {
+            string text = $"{JobRecord.Cancelled}; {ConsequenceOf(job, state)}";
+            _ = await jobs.EndAsync(new(id, now.Ended, text, (int)ExitCode.Failure), CancellationToken.None);
+        }
+
+        JobRecord ended = jobs.Required(id);
+        if (job.IsRunning && ended.ExitCode != 0)
+        {
+            await WithdrawAsync(job, state);
+        }
+
+        return jobs.ViewOf(ended, []);
+    }
+
+    private static string ConsequenceOf(JobRecord job, ClusterState state) => job.Kind switch
+    {
+        JobKind.NodeDrain =>
+            $"what has moved stays so, and node {job.Subject} is cordoned; to use it again: " +
+            $"qublk node uncordon {job.Subject}",
+        JobKind.DiskDrain => "what has moved stays so, and the disk takes replicas again",
+        JobKind.Maintenance => $"node {job.Subject} may still be in use; to end its maintenance: " +
+            $"qublk node maintain {job.Subject} --end",
+        _ when job.IsUnasked => "the cluster begins it again later if the volume's settings still ask for it",
+        _ when job.Steps[0] is { Kind: JobStepKind.Restore } step =>
+            "a volume that is partly written cannot be used; see 'qublk volume explain " +
+            $"{state.VolumeWithId(step.Volume)?.Name ?? job.Subject}'",
+        _ => "what has taken effect stays so",
+    };
+
+    private async Task WithdrawAsync(JobRecord job, ClusterState before)
+    {
+        foreach (JobStep step in job.Steps)
+        {
+            VolumeRecord? volume = before.VolumeWithId(step.Volume);
+            if (step.Kind == JobStepKind.Restore && volume?.Restore is { Problem: null } restore)
+            {
+                _ = await cluster.ExecuteAsync(
+                    new EndRestore(restore.Id, $"job {job.Id} was cancelled"), default);
+            }
+            else if (step.Kind == JobStepKind.Scrub && volume?.Attachment is { IsTemporary: false } host)
+            {
+                await StopScrubAsync(job, volume, host.Node);
+            }
+        }
+
+        if (job.Kind is JobKind.NodeDrain or JobKind.DiskDrain)
+        {
+            await cluster.UpdateNodeAsync(job.Subject, node => EndOfDrain(job, node), CancellationToken.None);
+        }
+    }
+
+    private async Task StopScrubAsync(JobRecord job, VolumeRecord volume, uint host)
+    {
+        try
+        {
+            _ = await cluster.AskAsync(host, NodeRpcs.StopScrub, new(volume.Name), CancellationToken.None);
+        }
+        catch (CommandException failure)
+        {
+            throw new CommandException(
+                failure.Code,
+                $"job {job.Id} is cancelled, but the comparison may run to its end: {failure.Message}");
+        }
+    }
+
+    private static ClusterCommand? EndOfDrain(JobRecord job, NodeRecord node)
+    {
+        if (job.Kind == JobKind.DiskDrain)
+        {
+            return new SetDisks(node.Id, node.Version, [.. node.Disks.Select(
+                disk => disk.Name == job.Steps[0].Leaving!.Disk ? disk with { IsDraining = false } : disk)]);
+        }
+
+        return node.Standing != NodeStanding.Draining ? null
+            : new ChangeNode(node.Id, node.Version) { Standing = NodeStanding.Cordoned };
+    }
+}

@@ -1,0 +1,75 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
+using Ublk.Replication.Runtime;
+using Ublk.Replication.Store;
+using static Ublk.Node.Upkeep.Decision;
+
+namespace Ublk.Node.Upkeep;
+
+/// <summary>
+/// Finishes a volume's change, and gives a volume that nobody uses a writer until its replicas are in sync.
+/// It ends when anybody takes that writer away, so it never competes with an operator.
+/// </summary>
+internal static class CatchUpPlan
+{
+    // Longer than an excluded replica must be in sync before it votes again.
+    private const long StallLimitMs = 30_000;
+
+    public static Decision Next(Goal goal)
+    {
+        if (CopyGate.NeedSettled(goal) is { } changing)
+        {
+            return changing;
+        }
+
+        VolumeRecord volume = goal.Volume;
+        DetachedLag lag = goal.Observed.LagOf(volume);
+        if (volume.Attachment is null && !goal.HasDone("attach") && !goal.Memory.HadWriter && lag.CanCatchUp)
+        {
+            return TakeSlots(goal, lag.Lagging) ?? goal.NeedWriter()!;
+        }
+
+        if (volume.Attachment is not { IsTemporary: true } attachment)
+        {
+            return new End(goal.HasDone("attach")
+                ? "the volume's next writer will finish the resync" : "nothing is left to do");
+        }
+
+        if (goal.NeedWriter() is { } unserved)
+        {
+            return unserved;
+        }
+
+        ReplicaRecord[] late = [.. lag.Usable.Where(replica => volume.IsExcluded(replica.Id) ||
+            goal.Observed.PlaceOf(volume, replica)?.Stage != ReplicaStage.InSync)];
+        if (late.Length == 0)
+        {
+            return new End("the replicas that answer are in sync");
+        }
+
+        if (goal.StalledMs() > StallLimitMs)
+        {
+            return new End(
+                $"its replicas do not get in sync, and the cluster will try again later; {goal.SeeExplain}",
+                ExitCode.TimedOut);
+        }
+
+        Array.ForEach(late, one => goal.Round.Budget.Take(goal.Memory, one.Node, one.Disk, attachment.Node));
+        long left = late.Sum(replica => goal.Observed.PlaceOf(volume, replica)?.MissingRegions ?? 0);
+        return new Progress(left == 0 ? "waiting until its replicas are in sync"
+            : $"resyncing: {Sizes.Format(left * StoreFormat.RegionBytes)} left");
+    }
+
+    public static Decision? TakeSlots(Goal goal, ReplicaRecord[] lagging)
+    {
+        (CopyBudget budget, NodeRecord sender) = (goal.Round.Budget, goal.Host());
+        if (!budget.MaySend(sender) || !lagging.All(one => budget.MayReceive(one.Node, one.Disk)))
+        {
+            return CopyPlacement.NoSlot;
+        }
+
+        Array.ForEach(lagging, one => budget.Take(goal.Memory, one.Node, one.Disk, sender.Id));
+        return null;
+    }
+}

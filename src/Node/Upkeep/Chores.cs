@@ -1,0 +1,321 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Primary;
+using static Ublk.Node.Upkeep.Decision;
+
+namespace Ublk.Node.Upkeep;
+
+/// <summary>What a node knows without asking the others.</summary>
+/// <param name="Lost">The nodes that have been silent for the time of the setting 'rebuild'.</param>
+/// <param name="BadDisks">The disks that did not work at their node's last heartbeat.</param>
+internal sealed record UpkeepFacts(
+    ClusterState State, bool Leads, IReadOnlyList<JobRecord> Jobs, IReadOnlyList<uint> Lost,
+    IReadOnlyList<(uint Node, string Disk)> BadDisks, long NowMs, long UnixMs);
+
+/// <summary>
+/// The part of the planner for what no command has asked for. It removes what ended work has left, and
+/// begins the jobs that keep a volume as its settings say.
+/// </summary>
+internal sealed class Chores(ControlOptions options)
+{
+    private const string Rebuild = "the rebuild", Detaching = "ending a temporary attachment";
+
+    // Longer than a command needs between two of its steps.
+    private const long AbandonedMs = 10_000;
+    private const long WholeForMs = 600_000;
+
+    private UpkeepFacts _facts = null!;
+    private Dictionary<(uint Node, string Disk), long> _badSinceMs = [];
+    private Dictionary<(string Volume, uint Node), long> _remoteSinceMs = [];
+    private Dictionary<ulong, long> _endedAtMs = [];
+    private Dictionary<(string Volume, ulong Version), long> _wholeAtMs = [];
+
+    /// <summary>For each volume that may need work, by its ID.</summary>
+    public Dictionary<string, GoalMemory> Memories { get; private set; } = new(StringComparer.Ordinal);
+
+    /// <summary>The kind of event that tells of a decision; empty for none.</summary>
+    public static string EventOf(Decision decision) => decision switch
+    {
+        End => "control-failed",
+        _ when decision.Text.StartsWith(Rebuild, StringComparison.Ordinal) => "rebuild-waits",
+        _ => "",
+    };
+
+    public void Collect(UpkeepFacts facts, List<DueStep> steps)
+    {
+        Dictionary<T, long> Since<T>(IEnumerable<T> keys, Dictionary<T, long> before)
+            where T : notnull =>
+                keys.ToDictionary(key => key, key => before.GetValueOrDefault(key, facts.NowMs));
+
+        _facts = facts;
+        _badSinceMs = Since(facts.BadDisks, _badSinceMs);
+        _endedAtMs = Since(facts.Jobs.Where(job => !job.IsRunning).Select(job => job.Id), _endedAtMs);
+        _remoteSinceMs = Since(
+            facts.State.Volumes.Where(ReplicaUpkeep.WantsLocal).Select(one => (one.Id, one.Attachment!.Node)),
+            _remoteSinceMs);
+        _wholeAtMs = _wholeAtMs.Where(one => facts.NowMs - one.Value < WholeForMs).ToDictionary();
+        HashSet<string> busy = [.. steps.Select(one => one.Step.Volume)];
+        Memories = facts.State.Volumes
+            .Where(volume => busy.Contains(volume.Id) || (facts.Leads && MayNeedWork(volume)) ||
+                Memories.GetValueOrDefault(volume.Id) is { IsActing: true } or { HadWriter: true })
+            .ToDictionary(
+                one => one.Id, one => Memories.GetValueOrDefault(one.Id) ?? new(), StringComparer.Ordinal);
+    }
+
+    /// <summary>Null if the volume needs nothing.</summary>
+    /// <param name="steps">Its steps, also those that have an outcome.</param>
+    public Decision? Decide(Goal goal, DueStep[] steps)
+    {
+        VolumeRecord volume = goal.Volume;
+        goal.Memory.HadWriter =
+            volume.Attachment is { IsTemporary: true } && (goal.Memory.HadWriter || steps.Length > 0);
+        long unchangedMs = goal.UnchangedMs("version", volume.Version);
+        long unfinishedMs = goal.UnchangedMs("change", (volume.Configuration.Number, volume.Restore?.Id));
+        if (volume.Standing != VolumeStanding.Ready)
+        {
+            return volume.Standing == VolumeStanding.Deleting && unchangedMs >= options.RetryMs
+                ? FinishDeletion(goal) : null;
+        }
+
+        // Release 0.1 keeps its jobs to itself, so beside it a learner or a writer may have an unknown owner.
+        bool knowsAllWork = _facts.Leads && (goal.State.Level >= ClusterRules.JobsLevel ||
+            goal.Observed.Nodes.All(node => node.Level >= ClusterRules.JobsLevel));
+        if ((DropLearner(goal, steps, knowsAllWork) ?? EndWriter(goal, knowsAllWork)) is { } tidying)
+        {
+            return tidying;
+        }
+
+        if (!_facts.Leads || steps.Any(one => one.Memory.Outcome is not null && one.Index == one.Job.Ended))
+        {
+            return null;
+        }
+
+        if (volume.Restore is { Problem: null } && unfinishedMs >= AbandonedMs && !_facts.Jobs.Any(
+            job => job.Steps.Any(step => step.Volume == volume.Id && step.Kind == JobStepKind.Restore)))
+        {
+            return Begin(goal, JobRecord.Restore([volume]));
+        }
+
+        bool mayWork = volume.Attachment is null
+            ? volume.IsComplete && !goal.Observed.Nodes.Any(node => node.Level < ClusterRules.JobsLevel) &&
+                goal.Observed.LagOf(volume).MayAttach
+            : goal.Writer is { Stage: PrimaryStage.Serving };
+        if (volume.IsChanging)
+        {
+            long limitMs = knowsAllWork ? AbandonedMs : 6 * AbandonedMs;
+            bool isAbandoned = unfinishedMs >= limitMs && !goal.Steps.Any(one => one.Step.ChangesGroup);
+            return mayWork && isAbandoned ? Begin(goal, JobRecord.Finish(volume)) : null;
+        }
+
+        Decision? waiting = null;
+        foreach (Decision next in Proposals(goal, mayWork, unchangedMs).OfType<Decision>())
+        {
+            if (next is Act)
+            {
+                return next;
+            }
+
+            waiting ??= next;
+        }
+
+        string holders = Phrase.And(goal.Observed.HoldersOf(volume));
+        bool isHeld = volume.Attachment is { IsTemporary: true } && goal.Observed.HoldersOf(volume).Any();
+        return waiting ??
+            (goal.HasHeld("held", isHeld, Goal.GoneMs)
+                ? new Wait($"it is attached for {holders}", null) : null);
+    }
+
+    private bool MayNeedWork(VolumeRecord volume) =>
+        volume
+            is { Standing: VolumeStanding.Deleting } or { IsChanging: true } or { Restore.Problem: null } ||
+        (volume.Attachment?.IsTemporary ?? !_wholeAtMs.ContainsKey((volume.Id, volume.Version))) ||
+        volume.Replicas.Any(replica => !volume.IsWanted(replica.Id) || IsLost(replica)) ||
+        ReplicaUpkeep.DiffersFromPolicies(_facts.State, volume, IsSettled(volume)) || IsScrubDue(volume);
+
+    private bool IsLost(ReplicaRecord replica) => _facts.Lost.Contains(replica.Node) ||
+        (options.RebuildMs > 0 && _badSinceMs.TryGetValue((replica.Node, replica.Disk), out long sinceMs) &&
+            _facts.NowMs - sinceMs >= options.RebuildMs);
+
+    // The wait is that of a rebuild, because a former host that returns by then may get the volume back.
+    private bool IsSettled(VolumeRecord volume) =>
+        _remoteSinceMs.TryGetValue((volume.Id, volume.Attachment?.Node ?? 0), out long sinceMs) &&
+        _facts.NowMs - sinceMs >= Math.Max(options.RebuildMs, options.PatienceMs);
+
+    private bool IsScrubDue(VolumeRecord volume) => volume.WholeGroup.Replicas.Count > 1 &&
+        volume.Policies.Scrub?.DueMs(volume.Id, _facts.UnixMs) <= _facts.UnixMs;
+
+    private static Decision? FinishDeletion(Goal goal) => goal.Volume.Replicas.All(
+        replica => goal.Observed.ReportOf(replica.Node) is not null || goal.State.Node(replica.Node) is null)
+        ? goal.Act("delete", "finishing a deletion",
+            (operations, _) => operations.Volumes.DeleteVolumeAsync(goal.Volume, default))
+        : null;
+
+    private Decision? DropLearner(Goal goal, DueStep[] steps, bool knowsAllWork)
+    {
+        JobStep[] ended = [.. steps.Where(one => one.Memory.Outcome is not null).Select(one => one.Step)];
+        ReplicaRecord? stray = goal.Volume.Replicas.FirstOrDefault(replica =>
+            !goal.Volume.IsWanted(replica.Id) &&
+            !_facts.Jobs.SelectMany(job => job.Steps)
+                .Any(step => step.Names(replica) && !ended.Contains(step)) &&
+            (knowsAllWork || IsLost(replica) || ended.Any(step => step.Names(replica))));
+        return stray is null || goal.Volume.IsChanging ? null : CopyGate.DropLearner(goal, stray);
+    }
+
+    private static Decision? EndWriter(Goal goal, bool knowsAllWork)
+    {
+        VolumeRecord volume = goal.Volume;
+        bool isDead = goal.Writer is null or { Stage: PrimaryStage.Ended };
+        bool isHeld = goal.Steps.Count > 0 || goal.Observed.HoldersOf(volume).Any();
+        long forMs = goal.UnchangedMs("writer", (volume.Attachment?.Epoch, isDead, isHeld));
+        if (volume.Attachment is not { IsTemporary: true } attachment ||
+            !(knowsAllWork || goal.Memory.HadWriter))
+        {
+            return null;
+        }
+
+        // Older releases name no holders, so only what a job has used ends at once.
+        bool isUnused = !isHeld && (goal.Memory.HadWriter || forMs >= AbandonedMs);
+        if (isDead)
+        {
+            return isUnused || forMs >= Goal.GoneMs
+                ? goal.Execute("detach", Detaching, new DetachVolume(volume.Name, attachment.Epoch)) : null;
+        }
+
+        // A writer that has restored the volume confirms no cut, so the other holders need a new one.
+        bool isSpent = volume.Unavailability is null && goal.Writer!.FilledBytes > 0 &&
+            goal.Steps.All(one => one.Step.Kind != JobStepKind.Restore);
+        return !isUnused && !isSpent ? null : goal.Act(
+            "detach", Detaching,
+            (operations, ended) => operations.Cluster.ReleaseAsync(volume.Name, true, ended));
+    }
+
+    // The most urgent first. One that has to wait does not hold up the next.
+    private IEnumerable<Decision?> Proposals(Goal goal, bool mayWork, long unchangedMs)
+    {
+        (VolumeRecord volume, ObservedCluster observed) = (goal.Volume, goal.Observed);
+        DetachedLag? lag = volume.Attachment is null ? observed.LagOf(volume) : null;
+        if (lag is { IsWhole: true })
+        {
+            _wholeAtMs[(volume.Id, volume.Version)] = _facts.NowMs;
+        }
+
+        bool isFree = mayWork && goal.Steps.Count == 0 && !DrillVolume.Is(volume) &&
+            volume is { IsComplete: true, Sharing: null };
+        var upkeep =
+            new ReplicaUpkeep(goal.State, volume.WithFindingOf(goal.Writer), observed.ReplicasOf(volume))
+        {
+            // A node may answer without sending heartbeats.
+            IsLost = replica => IsLost(replica) &&
+                (observed.ReportOf(replica.Node) is null || !_facts.Lost.Contains(replica.Node)),
+            IsSettled = IsSettled(volume),
+            HasUnrecordedSnapshots = replica =>
+                observed.StatusOf(volume, replica)?.SnapshotBytes is not null &&
+                !volume.AllSnapshots.Any(one => one.Copies.Contains(CopyPlace.Of(replica))),
+        };
+        foreach (UpkeepStep next in upkeep.Steps())
+        {
+            bool mayRebuild = mayWork && next.Step.IsLeavingLost &&
+                !goal.Steps.Any(one => one.Step.IsLeavingLost || one.Step.Leaving == next.Step.Leaving);
+            if (isFree || mayRebuild)
+            {
+                yield return Change(goal, next);
+            }
+        }
+
+        // A volume that has just changed is left alone: it may be on its way to another node.
+        if (isFree && lag is { CanCatchUp: true } && unchangedMs >= Goal.GoneMs)
+        {
+            JobRecord job = JobRecord.CatchUp(volume);
+            yield return Pause(job) ?? CatchUpPlan.TakeSlots(goal, lag.Lagging) ?? Begin(goal, job);
+        }
+
+        if (isFree && IsScrubDue(volume) && observed.ReplicasOf(volume).All(replica => replica.IsWell()))
+        {
+            yield return Scrub(goal);
+        }
+    }
+
+    private Decision Change(Goal goal, UpkeepStep next)
+    {
+        var job = new JobRecord(
+            goal.Volume.Name, $"{JobRecord.UpkeepTitle}{next.What} of volume {goal.Volume.Name}",
+            [next.Step]);
+        Decision? obstacle = next.Obstacle is { } reason ? new Wait(reason, null) : Pause(job);
+        if (next.Step.Kind == JobStepKind.AddReplica)
+        {
+            obstacle ??= CopyPlacement.Reserve(goal, next.Step, isAutomatic: true, out _);
+        }
+
+        return obstacle is null ? Begin(goal, job)
+            : new Wait($"the {next.What} waits, because {obstacle.Text}", null);
+    }
+
+    private Decision Scrub(Goal goal)
+    {
+        VolumeRecord volume = goal.Volume;
+        JobRecord job =
+            new(volume.Name, JobRecord.ScrubTitle + volume.Name, [new(JobStepKind.Scrub, volume.Id)]);
+        if (!volume.Replicas.All(goal.Round.Budget.IsIdle))
+        {
+            return new Wait("the scheduled scrub waits until other work on its disks has ended", null);
+        }
+
+        Decision decision = Begin(goal, job);
+        foreach (ReplicaRecord replica in decision is Act ? volume.Replicas : [])
+        {
+            goal.Round.Budget.Take(goal.Memory, replica.Node, replica.Disk, sender: null);
+        }
+
+        return decision;
+    }
+
+    private Decision Begin(Goal goal, JobRecord job) => Pause(job) ??
+        goal.Act(job.Title, $"beginning the {job.Title}",
+            (operations, ended) => BeginAsync(operations, job, goal.Volume, ended));
+
+    private static async Task BeginAsync(
+        ClusterOperations operations, JobRecord job, VolumeRecord volume, CancellationToken ended)
+    {
+        JobStep step = job.Steps[0];
+        if (step.Kind == JobStepKind.AddReplica)
+        {
+            job = job with { Steps = [step with { Incarnation = HexIds.NextText() }] };
+        }
+
+        // A writer that has scrubbed before would report that result to the job.
+        if (step.Kind == JobStepKind.Scrub && volume.Attachment is { } host)
+        {
+            _ = await operations.Cluster.AskAsync(host.Node, NodeRpcs.Scrub, new(volume.Name), ended);
+        }
+
+        _ = await operations.Jobs.BeginAsync(job, ended);
+        if (step.IsLeavingLost)
+        {
+            operations.Cluster.Tell(
+                volume.Name, "rebuild",
+                $"replica {step.Leaving!.Id} of volume {volume.Name} is lost, and is being rebuilt");
+        }
+    }
+
+    // The pause doubles with each attempt in a row that has not helped, up to an hour.
+    private Wait? Pause(JobRecord next)
+    {
+        JobRecord[] vain = [.. _facts.Jobs.Reverse().Where(job => !job.IsRunning && job.Title == next.Title)
+            .TakeWhile(job => job.ExitCode != 0 || job.Kind == JobKind.CatchUp)];
+        if (vain is not [var last, ..])
+        {
+            return null;
+        }
+
+        long pauseMs = last.IsCancelled ? options.PatienceMs
+            : Math.Min(
+                Goal.GoneMs << Math.Min(vain.Length, 10), (last.ExitCode == 0 ? 1 : 6) * options.PatienceMs);
+        return _facts.NowMs - _endedAtMs[last.Id] >= pauseMs ? null : new Wait(
+            $"job {last.Id} ({last.Title}) is repeated only after {Durations.Format(pauseMs / 1000)}; its " +
+            $"result was: {last.Result}", null);
+    }
+}

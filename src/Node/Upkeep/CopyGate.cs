@@ -1,0 +1,137 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
+using Ublk.Node.Volumes;
+using static Ublk.Node.Upkeep.Decision;
+
+namespace Ublk.Node.Upkeep;
+
+/// <summary>
+/// The only way by which a job takes a replica's vote or files. It judges the state of this round, and the
+/// node that has the files judges once more before it deletes them.
+/// </summary>
+internal static class CopyGate
+{
+    /// <summary>Begins to change the voters of a volume whose configuration is settled.</summary>
+    public static Decision ChangeGroup(Goal goal, GroupRecord wanted, JobStep step)
+    {
+        if (goal.NeedWriter() is { } unserved)
+        {
+            return unserved;
+        }
+
+        Configure? command = null;
+        if ((DamageObstacle(goal, step) ?? GroupChange.Next(goal.Volume, _ => wanted, out command))
+            is { } why)
+        {
+            return new End(why, ExitCode.Busy);
+        }
+
+        if (goal.Observed.ProblemOfQuorum(goal.Volume, command!.Next) is { } shortage)
+        {
+            return new Wait(shortage, Goal.ShortLimitMs);
+        }
+
+        return KeepsCopies(goal, wanted) ?? goal.Execute("group", "adding the new quorum group", command);
+    }
+
+    /// <summary>The volume's newest configuration is in force, and is not joint.</summary>
+    public static Decision? NeedSettled(Goal goal)
+    {
+        (VolumeRecord volume, ConfigurationRecord now) = (goal.Volume, goal.Volume.Configuration);
+        if (!volume.IsChanging)
+        {
+            return null;
+        }
+
+        if (goal.NeedWriter() is { } unserved)
+        {
+            return unserved;
+        }
+
+        if (now.Next is not { } next || !goal.Observed.IsSettled(volume))
+        {
+            return !goal.HasHeld($"configuration {now.Number}", true, Goal.GoneMs) || goal.IsResyncing()
+                ? new Progress("bringing the new configuration into force")
+                : new Wait(
+                    $"the change of its replicas does not come into force; {goal.SeeExplain}",
+                    goal.Round.Options.PatienceMs);
+        }
+
+        // Both groups have every write now, so the old one stays if the new one has lost a replica since.
+        Decision? objection = volume.Wanted is null ? KeepsCopies(goal, next) : null;
+        bool goesBack = goal.HasHeld("objection", objection is Wait, 2 * Goal.GoneMs);
+        var command = new Configure(
+            volume.Name, volume.Version,
+            now with { Number = now.Number + 1, Group = goesBack ? now.Group : next, Next = null });
+        return goesBack ? goal.Execute("back", "returning to the old quorum group", command)
+            : objection ?? goal.Execute("group", "removing the old quorum group", command);
+    }
+
+    public static string? DamageObstacle(Goal goal, JobStep step) =>
+        step.IsLeavingLost ? null : goal.Volume.WithFindingOf(goal.Writer).DamageObstacle(step.Leaving);
+
+    /// <summary>Removes a replica that does not vote, and that nobody needs.</summary>
+    public static Decision DropLearner(Goal goal, ReplicaRecord learner) =>
+        goal.Act("drop", $"removing replica {learner.Id}", async (operations, ended) =>
+        {
+            var drop = new DropReplica(goal.Volume.Name, goal.Volume.Version, learner.Id);
+            if (await operations.Cluster.TryExecuteAsync(drop, goal.Volume, ended))
+            {
+                _ = await RemoveFilesAsync(operations.Cluster, goal, learner, RemovalCause.Leftover, false);
+            }
+        });
+
+    /// <summary>The node of a replica that has left was asked to delete its files.</summary>
+    /// <param name="remark">What to add to the step's result; empty if the files are gone.</param>
+    public static Decision? NeedFilesRemoved(
+        Goal goal, JobStep step, ReplicaRecord? successor, out string remark)
+    {
+        GroupRecord group = goal.Volume.Configuration.Group;
+        bool isReplaced = step.Kind == JobStepKind.RemoveReplica
+            ? goal.Observed.SoundIn(goal.Volume, group) >= group.WriteQuorum
+            : successor is not null && goal.Observed.ViewOf(goal.Volume, successor).IsSound();
+        RemovalCause cause = isReplaced ? RemovalCause.Retired : RemovalCause.Leftover;
+        return goal.Ask(
+            "files", $"removing the files of replica {step.Leaving!.Id}",
+            (cluster, _) => RemoveFilesAsync(cluster, goal, step.Leaving, cause, step.DropsSnapshots),
+            out remark);
+    }
+
+    private static Decision? KeepsCopies(Goal goal, GroupRecord after)
+    {
+        int now = goal.Observed.SoundIn(goal.Volume, goal.Volume.WholeGroup);
+        int then = goal.Observed.SoundIn(goal.Volume, after);
+        if (then >= Math.Min(now, after.Replicas.Count))
+        {
+            return null;
+        }
+
+        return goal.IsResyncing() ? new Progress("the replicas that are to stay are resyncing") : new Wait(
+            $"volume {goal.Volume.Name} would be left with {Phrase.Count(then, "sound replica")}; bring the " +
+            "others back or remove them first", Goal.ShortLimitMs, ExitCode.Busy);
+    }
+
+    private static async Task<string> RemoveFilesAsync(
+        ClusterAccess cluster, Goal goal, ReplicaRecord replica, RemovalCause cause, bool dropsSnapshots)
+    {
+        var request = new PeerRemovalRequest(goal.Volume.Id, replica.Id, cause)
+        {
+            Incarnation = replica.Incarnation, DropsSnapshots = dropsSnapshots,
+        };
+        string? reason;
+        try
+        {
+            reason = goal.Observed.ReportOf(replica.Node) is null ? "that node does not answer"
+                : await cluster.RemoveFilesAsync(replica.Node, request, CancellationToken.None);
+        }
+        catch (CommandException failure)
+        {
+            reason = failure.Message;
+        }
+
+        return reason is null ? "" : $"; the files of replica {replica.Id} stay on node " +
+            $"{goal.State.Node(replica.Node)?.Name} as an orphan, because {reason}";
+    }
+}

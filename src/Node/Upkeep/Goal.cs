@@ -1,0 +1,163 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Primary;
+using Ublk.Replication.Runtime;
+using static Ublk.Node.Upkeep.Decision;
+
+namespace Ublk.Node.Upkeep;
+
+/// <summary>What all decisions of one round are based on.</summary>
+internal sealed record PlanRound(
+    ObservedCluster Observed, ControlOptions Options, CopyBudget Budget, long NowMs, long UnixMs);
+
+/// <summary>A step of a job that is due on this node.</summary>
+/// <param name="Index">The number of steps before it, ended ones too.</param>
+internal sealed record DueStep(JobRecord Job, int Index, GoalMemory Memory)
+{
+    public JobStep Step => Job.Steps[Index - Job.Ended];
+}
+
+/// <summary>
+/// One goal for a volume in one round, and the decisions that all kinds of goals share. A method that
+/// returns a nullable decision establishes a condition, and returns null if that holds now. No I/O.
+/// </summary>
+/// <param name="Steps">The volume's steps that are being pursued, the oldest job's first.</param>
+internal sealed record Goal(
+    PlanRound Round, VolumeRecord Volume, IReadOnlyList<DueStep> Steps, GoalMemory Memory)
+{
+    /// <summary>Longer than a daemon needs to restart.</summary>
+    public const long GoneMs = 5000;
+
+    /// <summary>How long a job tries if nothing has been copied for it yet.</summary>
+    public const long ShortLimitMs = 20_000;
+
+    private const long RetryMs = 500;
+
+    public ObservedCluster Observed => Round.Observed;
+
+    public ClusterState State => Observed.State;
+
+    public AttachmentReport? Writer => Observed.AttachmentOf(Volume);
+
+    public string SeeExplain => $"see 'qublk volume explain {Volume.Name}'";
+
+    public long UnchangedMs(string name, object? value) => Memory.UnchangedMs(name, value, Round.NowMs);
+
+    public bool HasHeld(string name, bool condition, long forMs) =>
+        UnchangedMs(name, condition) >= forMs && condition;
+
+    /// <summary>Repeats an action for a while if a node does not answer, and then ends the goal.</summary>
+    public Decision Act(string name, string text, Func<ClusterOperations, CancellationToken, Task> run) =>
+        Attempt(new Act(name, text, async (operations, ended) =>
+        {
+            await run(operations, ended);
+            return true;
+        }));
+
+    /// <summary>Repeats a request until its answer is final, and remembers that answer.</summary>
+    public Decision? Ask<T>(
+        string name, string text, Func<ClusterAccess, CancellationToken, Task<T>> ask, out T answer,
+        Func<T, bool>? isFinal = null)
+    {
+        answer = default!;
+        if (Memory.Results.GetValueOrDefault(name) is { Failure: null } last)
+        {
+            answer = (T)last.Value!;
+            if (isFinal?.Invoke(answer) != false)
+            {
+                return null;
+            }
+
+            if (Round.NowMs == last.AtMs)
+            {
+                return new Progress(text);
+            }
+        }
+
+        return Attempt(new Act(name, text, async (operations, end) => await ask(operations.Cluster, end)));
+    }
+
+    public bool HasDone(string name) => Memory.Results.GetValueOrDefault(name) is { Failure: null };
+
+    public Decision Execute(string name, string text, ClusterCommand command) =>
+        Act(name, text, (operations, ended) => operations.Cluster.TryExecuteAsync(command, Volume, ended));
+
+    /// <summary>The node that has the volume, or the least busy one that could get it.</summary>
+    public NodeRecord Host() =>
+        State.Node(Volume.Attachment?.Node ?? 0) ?? Observed.NextHost(Volume, null, Round.Budget.SentBy);
+
+    /// <summary>Enough replicas answer for a change to come into force.</summary>
+    public Decision? NeedQuorum()
+    {
+        GroupRecord group = Volume.Configuration.Group;
+        int there = Observed.OpenIn(Volume, group);
+        if (there >= group.WriteQuorum || WriterNeeds.CanExcludeOthers(Volume, IsOpen))
+        {
+            return null;
+        }
+
+        return new Wait(
+            $"volume {Volume.Name} reaches {there} of its replicas, and needs {group.WriteQuorum}; bring " +
+            "the others back or, if they are lost for good, see 'qublk volume accept-loss --help'",
+            Memory.HadWriter ? Round.Options.PatienceMs : ShortLimitMs);
+    }
+
+    /// <summary>A writer serves the volume. A detached volume is attached without a frontend.</summary>
+    public Decision? NeedWriter()
+    {
+        // A volume that an operator moves is detached for a moment.
+        bool isLeftAlone = HasHeld("detached", Volume.Attachment is null, GoneMs) || !Memory.HadWriter;
+        if (Volume.Attachment is null && isLeftAlone)
+        {
+            NodeRecord host = Host();
+            return NeedQuorum() ?? Act(
+                "attach", $"attaching it to node {host.Name} for this work",
+                (operations, ended) => operations.Cluster.AttachWriterAsync(Volume, host, ended));
+        }
+
+        Memory.HadWriter = true;
+        return Writer?.Stage switch
+        {
+            PrimaryStage.Serving => null,
+            PrimaryStage.Reconciling => new Progress("its writer is making the replicas equal"),
+            _ => new Wait($"volume {Volume.Name} is not served; {SeeExplain}", Round.Options.PatienceMs),
+        };
+    }
+
+    public bool IsOpen(ReplicaRecord replica) => Observed.StatusOf(Volume, replica) is { IsOpen: true };
+
+    /// <summary>For how long no resync has advanced that a replica could be waiting for.</summary>
+    public long StalledMs(ReplicaRecord? awaited = null)
+    {
+        long left = Volume.Replicas.Sum(one => Observed.StatusOf(Volume, one)?.MissingRegions ?? 0);
+        return Memory.StalledMs(
+            (awaited?.Id, Writer?.Epoch), awaited is null || IsOpen(awaited) ? left : null, Round.NowMs);
+    }
+
+    /// <summary>Whether a replica is resyncing, and has advanced lately.</summary>
+    public bool IsResyncing() =>
+        Writer?.Places.Any(place => place.Stage == ReplicaStage.Resyncing) == true &&
+        StalledMs() < ShortLimitMs;
+
+    private Decision Attempt(Act action)
+    {
+        if (Memory.Results.GetValueOrDefault(action.Name) is not { Failure: { } failure } last ||
+            Round.NowMs - last.AtMs > GoneMs)
+        {
+            return action;
+        }
+
+        if (failure.Code != ExitCode.TimedOut || last.AtMs - last.FailingSinceMs >= ShortLimitMs)
+        {
+            return new End(failure.Message, failure.Code);
+        }
+
+        return Round.NowMs - last.AtMs < RetryMs
+            ? new Progress($"trying again: {failure.Message}")
+            : action with { Text = $"trying again: {failure.Message}" };
+    }
+}

@@ -1,0 +1,106 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
+using static Ublk.Node.Upkeep.Decision;
+
+namespace Ublk.Node.Upkeep;
+
+/// <summary>The steps that free a node of its attachments and votes, and remove it.</summary>
+internal static class NodePlans
+{
+    // The writer needs two commits and a flush.
+    private const long AsideLimitMs = 60_000;
+
+    public static Decision MoveVolume(Goal goal, DueStep due)
+    {
+        (VolumeRecord volume, AttachmentRecord from) = (goal.Volume, due.Step.Attachment!);
+        if (volume.Attachment is { IsTemporary: false } other && other.Node != from.Node)
+        {
+            return new End("the volume has moved");
+        }
+
+        // An attempt, also of an earlier leader, may have ended between the detach and the attach.
+        bool mayBeHalfDone = !from.IsTemporary && !goal.HasDone("move") &&
+            (!goal.Memory.IsFirstRun || goal.Memory.Results.ContainsKey("move"));
+        if (volume.Attachment?.Node != from.Node && !mayBeHalfDone)
+        {
+            return new End("the volume was detached meanwhile");
+        }
+
+        if (volume.Attachment?.Node == from.Node && due.Job.WithdrawalIn(goal.State, due.Step) is { } why)
+        {
+            return new End(why, ExitCode.Failure);
+        }
+
+        // Its holders attach it again elsewhere.
+        if (volume.Attachment is { IsTemporary: true } temporary && !mayBeHalfDone)
+        {
+            return goal.Act("detach", "ending its temporary attachment", (operations, ended) =>
+                operations.Cluster.DetachAsync(volume.Name, temporary, isForced: true, ended));
+        }
+
+        NodeRecord to = goal.State.Node(due.Step.Node ?? 0) ?? goal.Observed.NextHost(volume, from);
+        return goal.Act("move", "moving it to another node", (operations, _) =>
+        {
+            ClusterAccess cluster = operations.Cluster;
+            AttachmentRecord? now = volume.Attachment is { IsTemporary: false } used ? used : null;
+            if (now is not null && goal.State.Node(now.Node) is { IsMember: true })
+            {
+                return cluster.MoveAsync(volume.Name, now, to, CancellationToken.None);
+            }
+
+            PeerAttachRequest request = cluster.PeerRequestFor(volume.Name, from, to);
+            return cluster.AttachAsync(
+                to, request with { TakesOver = now is not null }, CancellationToken.None);
+        });
+    }
+
+    /// <summary>
+    /// The writer does this when it sees the maintenance. A detached volume does not change.
+    /// </summary>
+    public static Decision StepAside(Goal goal, DueStep due)
+    {
+        uint replica = due.Step.Leaving!.Id;
+        if (due.Job.WithdrawalIn(goal.State, due.Step) is { } why)
+        {
+            return new End(why, ExitCode.Failure);
+        }
+
+        return goal.Volume is { MayExclude: true, Attachment: not null } volume &&
+            (volume.IsChanging || volume.Configuration.HasVoter(replica))
+            ? new Wait($"replica {replica} still votes; {goal.SeeExplain}", AsideLimitMs)
+            : new End($"replica {replica} need not be waited for");
+    }
+
+    public static Decision Remove(ClusterState state, DueStep due)
+    {
+        if (state.Node(due.Step.Node!.Value) is not { } node)
+        {
+            return new End("the node was removed");
+        }
+
+        var command = new ChangeNode(node.Id, node.Version) { Standing = NodeStanding.Removed };
+        if (ClusterMachine.Apply(state, command).Answer.Problem is { } problem)
+        {
+            return new End(problem, ExitCode.Busy);
+        }
+
+        return new Act("remove", $"removing node {node.Name}", async (operations, ended) =>
+        {
+            _ = await operations.Cluster.ExecuteAsync(command, ended);
+            foreach ((string volume, string snapshot) in
+                from volume in state.Volumes
+                from snapshot in volume.Snapshots
+                where snapshot.Copies.Any(place => place.Node == node.Id) &&
+                    snapshot.CopiesIn(state).All(place => place.Node == node.Id)
+                select (volume.Name, snapshot.Name))
+            {
+                operations.Cluster.Tell(volume, "snapshot-lost",
+                    $"snapshot {volume}@{snapshot} is lost: its last copy was on a host that was replaced");
+            }
+
+            return null;
+        });
+    }
+}
