@@ -1,0 +1,92 @@
+namespace Ublk.ControlSim;
+
+/// <summary>No change leaves a volume with fewer sound copies than it had and is meant to have.</summary>
+internal sealed class CopyCheck(World world) : Check
+{
+    // A decision rests on reports, and waits 2 s for those of silent nodes.
+    private const int NoticeMs = 4000;
+
+    private readonly Dictionary<ModelReplica, long> _soundAtMs = [];
+    private readonly HashSet<ModelReplica> _writtenOff = [];
+
+    public override void OnFault(Cluster cluster)
+    {
+        foreach (ModelReplica replica in ReplicasIn(cluster).Where(IsSound))
+        {
+            _soundAtMs[replica] = world.NowMs;
+        }
+    }
+
+    public override void OnCommit(Cluster cluster, ClusterState before, ClusterCommand command)
+    {
+        OnFault(cluster);
+
+        // The replica was out of order when an operator, or the end of the time 'rebuild', gave it up.
+        if (command is BeginJob begin)
+        {
+            _writtenOff.UnionWith(ReplicasIn(cluster).Where(replica => !IsSound(replica) &&
+                begin.Job.Steps.Any(step => step.Leaving?.Incarnation == replica.Incarnation)));
+        }
+
+        if (command is not Configure { Volume: var name })
+        {
+            return;
+        }
+
+        (VolumeRecord old, VolumeRecord now) = (before.Volume(name)!, cluster.State.Volume(name)!);
+        ModelReplica[] had = GroupOf(cluster, old), has = GroupOf(cluster, now);
+        ModelReplica[] gone = [.. had.Except(has).Where(IsWorthKeeping)];
+        int needed = Math.Min(now.WholeGroup.Replicas.Count, gone.Length + had.Intersect(has).Count(IsSound));
+        if (gone.Length > 0 && has.Count(MaySeemSound) < needed)
+        {
+            world.Fail("sound copy given up", $"{gone[0]} of {name} has lost its vote to an unsound replica");
+        }
+
+        if (gone.Any(one => IsSound(one) && IsLastRightCopy(one, has)))
+        {
+            world.Fail("right copy given up", $"{gone[0]} of {name} has left, and the others have known damage");
+        }
+    }
+
+    public override void OnDeleting(ModelReplica replica)
+    {
+        Cluster cluster = replica.Disk.Host.Cluster;
+        if (cluster.State.VolumeWithId(replica.Name.Volume) is { Standing: VolumeStanding.Ready } volume &&
+            (volume.IsWanted(replica.Name.Replica) ||
+                (HasAll(replica) && !GroupOf(cluster, volume).Any(MaySeemSound))))
+        {
+            world.Fail("needed copy deleted", $"{replica} of {volume.Name} was deleted");
+        }
+    }
+
+    public static ModelReplica[] GroupOf(Cluster cluster, VolumeRecord volume) =>
+    [
+        .. volume.Replicas.Where(one => volume.WholeGroup.Replicas.Contains(one.Id))
+            .Select(one => cluster.Find(volume, one)).OfType<ModelReplica>(),
+    ];
+
+    public static bool IsSound(ModelReplica replica) =>
+        replica is { IsOpen: true, Disk.Host.IsUp: true } && HasAll(replica);
+
+    /// <summary>Whether it is sound, or was so recently that a node need not know better.</summary>
+    public bool MaySeemSound(ModelReplica replica) => IsSound(replica) ||
+        (_soundAtMs.TryGetValue(replica, out long atMs) &&
+            (world.NowMs - atMs < NoticeMs || world.NowMs < world.ConfusedUntilMs)) ||
+        (HasAll(replica) && world.NowMs < world.ConfusedUntilMs);
+
+    private static IEnumerable<ModelReplica> ReplicasIn(Cluster cluster) =>
+        cluster.Hosts.SelectMany(host => host.Disks).SelectMany(disk => disk.Replicas);
+
+    private static bool HasAll(ModelReplica replica) =>
+        replica.Disk.Host.Cluster.Truths[replica.Name.Volume].IsIn(replica);
+
+    private static bool IsLastRightCopy(ModelReplica replica, ModelReplica[] others) =>
+        Enumerable.Range(0, Block.Most).Any(block => replica.Blocks[block] is { IsRotten: false } &&
+            others.All(one => one.Blocks[block] is { IsRotten: true }) &&
+            others.Any(one => one.Blocks[block]!.IsFound));
+
+    // One that is away for a moment counts too.
+    private bool IsWorthKeeping(ModelReplica replica) => !_writtenOff.Contains(replica) &&
+        !replica.Disk.IsLost && HasAll(replica) &&
+        world.NowMs - _soundAtMs.GetValueOrDefault(replica) < Cluster.RebuildMs - NoticeMs;
+}

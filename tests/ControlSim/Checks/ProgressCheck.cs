@@ -1,0 +1,100 @@
+namespace Ublk.ControlSim;
+
+/// <summary>
+/// After the faults, the cluster finishes its work by itself. An operator helps only where the manual asks
+/// for one, and only with the advice of 'volume explain'.
+/// </summary>
+internal sealed class ProgressCheck : Check
+{
+    public override IEnumerable<Failure> Unsettled(Cluster cluster)
+    {
+        foreach (VolumeRecord volume in cluster.State.Volumes.Where(one => !IsBeyondHelp(cluster, one)))
+        {
+            if ((NeedOfOperator(cluster, volume) ?? WorkLeft(cluster, volume)) is { } what)
+            {
+                yield return new Failure(what, $"volume {volume.Name}");
+            }
+        }
+
+        foreach (JobRecord job in cluster.State.Jobs.Where(job => job.IsRunning))
+        {
+            yield return new Failure("job never ends", $"job {job.Id}, {job.Title}");
+        }
+    }
+
+    public override Task RemedyAsync(Step step)
+    {
+        foreach (VolumeRecord volume in step.State.Volumes)
+        {
+            var own = new Step(step.Cluster, step.Random.Next()) { Volume = volume };
+            if (volume.Policies.Scrub is not null)
+            {
+                step.World.Watch(own.TryAsync(_ => VolumeVerbs.SetAsync(own, new() { ScrubSeconds = 0 })));
+            }
+
+            if (NeedOfOperator(step.Cluster, volume) is not null)
+            {
+                step.World.Watch(own.TryAsync(Adviser.FollowAsync));
+            }
+        }
+
+        return Task.WhenAll(step.State.Nodes.Where(node => node.IsMember && node.Maintenance is not null)
+            .Select(node => step.CallAsync(NodeApi.EndMaintenance.For(node.Name))));
+    }
+
+    /// <summary>Whether the faults have left no whole copy that can be read.</summary>
+    public static bool IsBeyondHelp(Cluster cluster, VolumeRecord volume) =>
+        volume.Standing == VolumeStanding.Ready && !CopyCheck.GroupOf(cluster, volume).Any(one =>
+            !one.Disk.IsLost && one.IsWhole &&
+            !(volume.HasChecksums && one.Blocks.Any(block => block is { IsRotten: true })));
+
+    private static string? NeedOfOperator(Cluster cluster, VolumeRecord volume)
+    {
+        bool IsThere(ReplicaRecord one) => !cluster.DiskOf(one).IsLost;
+        return volume switch
+        {
+            { Standing: VolumeStanding.Creating } => "stays half created",
+            { Standing: VolumeStanding.Deleting } => null,
+            { Sharing: not null } => "stays shared",
+            _ when WriterNeeds.ShortageOf(volume, IsThere) is not null => "stays without a quorum",
+            { Attachment: { IsTemporary: false } user }
+                when cluster.HostOf(user.Node).Daemon?.Volumes.All.Exists(one => one.Id == volume.Id) != true =>
+                "stays without its host",
+            _ => null,
+        };
+    }
+
+    private static string? WorkLeft(Cluster cluster, VolumeRecord volume)
+    {
+        if (volume.Standing == VolumeStanding.Deleting)
+        {
+            return volume.Replicas.Any(one => cluster.HostOf(one.Node).IsLost) ? null : "deletion never ends";
+        }
+
+        ModelReplica[] group = CopyCheck.GroupOf(cluster, volume);
+        bool canWork = volume.IsComplete && !volume.ImageDamage().Any() &&
+            (volume.Attachment is not null ||
+                group.Any(one => !one.Disk.IsLost && cluster.State.Node(one.Disk.Host.Id)!.TakesData));
+        int surplus = group.Length - (volume.Policies.Goal?.Replicas ?? group.Length);
+        return volume switch
+        {
+            { Attachment.IsTemporary: true, Filling: null, Role: not SiteRole.Standby } =>
+                "temporary attachment stays",
+            _ when !canWork => null,
+            { IsChanging: true } => "change never ends",
+            _ when volume.Replicas.Count > group.Length => "learner stays",
+            _ when group.Any(one => !one.Disk.IsLost && !CopyCheck.IsSound(one)) => "replica stays behind",
+            _ when group.Any(one => one.Disk.IsLost && HasPlace(cluster, volume, one)) => "never rebuilt",
+            _ when group.Any(one => one.Disk.IsLost) => null,
+            { Wanted: not null } => "replica stays excluded",
+            _ when surplus > 0 || (surplus < 0 && HasPlace(cluster, volume, null)) => "number never reached",
+            _ => null,
+        };
+    }
+
+    private static bool HasPlace(Cluster cluster, VolumeRecord volume, ModelReplica? leaving) =>
+        cluster.State.Nodes.Any(node => node.TakesData &&
+            volume.Replicas.All(one => one.Node != node.Id || one.Id == leaving?.Name.Replica) &&
+            node.Disks.Any(disk => !disk.IsDraining && DiskRecord.Suits(disk.Class, volume.Policies.Class) &&
+                cluster.HostOf(node.Id).Disk(disk.Name) is { Works: true, ForeignBytes: 0 }));
+}

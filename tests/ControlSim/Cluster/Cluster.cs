@@ -1,0 +1,178 @@
+using System.Text.Json;
+
+namespace Ublk.ControlSim;
+
+/// <summary>The hosts of a cluster, and its log: what is committed, who votes, and who leads.</summary>
+internal sealed class Cluster
+{
+    public const int RebuildMs = 12_000;
+
+    private static readonly string s_secret = new('5', 64);
+
+    /// <param name="name">One letter, with which the names of its nodes begin.</param>
+    public Cluster(World world, string name, int nodes, bool hasWitness = false)
+    {
+        (World, Name) = (world, name);
+        world.Clusters.Add(this);
+        for (int number = 1; number <= nodes; number++)
+        {
+            var host = new Host(this, $"{name}{number}");
+            AdmitNode admit = AdmissionOf(host, hasWitness && number == 3);
+            host.Id = Commit(
+                number > 1 ? admit : new MakeCluster(HexIds.NextText(), new("-", "-"), admit.Node)).Number;
+            if (number == 1)
+            {
+                _ = Commit(new AddToken(new TokenRecord("token", s_secret, long.MaxValue, 100)));
+            }
+        }
+
+        Voters = [.. Hosts.Take(nodes < 3 ? 1 : 3)];
+    }
+
+    public World World { get; }
+
+    public string Name { get; }
+
+    public List<Host> Hosts { get; } = [];
+
+    /// <summary>Every state that was committed.</summary>
+    public List<ClusterState> States { get; } = [ClusterState.Empty];
+
+    public ClusterState State => States[^1];
+
+    public Signal Committed { get; } = new();
+
+    public List<Host> Voters { get; }
+
+    public Daemon? Leader { get; private set; }
+
+    /// <summary>Whether some proposals end with an unknown outcome.</summary>
+    public bool IsDoubtful { get; set; }
+
+    /// <summary>By the volumes' IDs.</summary>
+    public Dictionary<string, VolumeTruth> Truths { get; } = new(StringComparer.Ordinal);
+
+    public IEnumerable<Daemon> Daemons =>
+        Hosts.Where(host => host.Id != 0).Select(host => host.Daemon).OfType<Daemon>();
+
+    private bool HasMajority => Voters.Count(voter => voter.IsUp) > Voters.Count / 2;
+
+    public AdmitNode AdmissionOf(Host host, bool isWitness) => new(
+        "token", s_secret, World.Time.GetUtcNow().ToUnixTimeMilliseconds(),
+        new(host.Name, host.Address, "", $"{Hosts.IndexOf(host):x64}") { IsWitness = isWitness });
+
+    public Host HostOf(uint node) => Hosts.Find(host => host.Id == node)!;
+
+    public Host HostAt(string address) => Hosts.Find(host => host.Address == address)!;
+
+    public ModelDisk DiskOf(ReplicaRecord replica) => HostOf(replica.Node).Disk(replica.Disk);
+
+    /// <summary>Null if its files do not exist.</summary>
+    public ModelReplica? Find(VolumeRecord volume, ReplicaRecord replica) =>
+        DiskOf(replica).Find(new ReplicaName(volume.Id, replica.Id));
+
+    public void Start()
+    {
+        Hosts.ForEach(host => host.Saved = State);
+        Hosts.ForEach(host => host.Start());
+        Elect();
+    }
+
+    public bool IsLedBy(Daemon daemon) => daemon == Leader && daemon.Host.IsUp && HasMajority;
+
+    /// <summary>Lets the voters and the writers notice, soon, that something has come or gone.</summary>
+    public void Stir()
+    {
+        World.Time.After(World.Random.Next(300, 1500), Elect);
+        foreach (Daemon daemon in Daemons)
+        {
+            daemon.Time.After(World.Random.Next(5, 1500), daemon.Volumes.Follow);
+        }
+    }
+
+    public CommandAnswer Commit(ClusterCommand command)
+    {
+        ClusterState before = State;
+        if (command.VolumeId is { } id &&
+            CommandSubject.Of(Encode(command)) is { Volume: { } name, Version: null } &&
+            before.Volume(name)?.Id != id)
+        {
+            return new() { Status = CommandStatus.NotFound, Problem = $"volume {name} was deleted meanwhile" };
+        }
+
+        (ClusterState after, CommandAnswer answer) = World.UsesJson
+            ? ClusterMachine.Apply(before, Encode(command)) : ClusterMachine.Apply(before, command);
+        World.Trace?.Invoke($"  log {Name}: {Traces.Brief(Encode(command))} {answer.Problem}");
+        if (!ReferenceEquals(after, before))
+        {
+            States.Add(after);
+            Apply(command, answer);
+            World.Checks.ForEach(check => check.OnCommit(this, before, command));
+            Committed.Raise();
+            foreach (Daemon daemon in Daemons.Where(one => !one.Host.IsCutOff))
+            {
+                int mostMs = daemon.Host.IsLossy ? 3000 : 100;
+                daemon.Time.After(
+                    daemon == Leader ? 0 : World.Random.Next(1, mostMs), () => daemon.Log.Learn(after));
+            }
+        }
+
+        return answer;
+    }
+
+    private static byte[] Encode(ClusterCommand command) =>
+        JsonSerializer.SerializeToUtf8Bytes(command, MetadataJson.Default.ClusterCommand);
+
+    private void Apply(ClusterCommand command, CommandAnswer answer)
+    {
+        switch (command)
+        {
+            case CreateVolume create:
+                Truths[create.Id] = new VolumeTruth(World) { IsOpen = create.Original is not null };
+                break;
+            case AcceptLoss loss:
+                Truths[State.Volume(loss.Volume)!.Id].IsOpen = true;
+                break;
+            case AdmitNode or ReplaceNode:
+                HostAt(State.Nodes[^1].Address).Id = answer.Number;
+                break;
+            case ChangeNode { Standing: NodeStanding.Removed } removal:
+                World.Time.After(100, () => Retire(HostOf(removal.Node)));
+                break;
+        }
+    }
+
+    // Its operator switches a removed host off once another has its vote.
+    private void Retire(Host host)
+    {
+        Elect();
+        if (Voters.Contains(host))
+        {
+            World.Time.After(2000, () => Retire(host));
+            return;
+        }
+
+        host.Lose();
+        Stir();
+    }
+
+    private void Elect()
+    {
+        if (HasMajority && Voters.FindIndex(voter => voter.IsLost || !voter.IsMember) is >= 0 and int gone &&
+            Hosts.Except(Voters).FirstOrDefault(host => host.IsUp && host.IsMember) is { } next)
+        {
+            Voters[gone] = next;
+        }
+
+        if (Leader is null || Leader.Time.IsDead || !IsLedBy(Leader) || !Voters.Contains(Leader.Host))
+        {
+            Leader = HasMajority ? World.Random.Pick(Voters.Where(voter => voter.IsUp)).Daemon : null;
+            World.Trace?.Invoke($"  log {Name}: the leader is {Leader?.Host.Name ?? "nobody"}");
+        }
+
+        foreach (Daemon daemon in Daemons)
+        {
+            daemon.Time.After(1, daemon.Log.Refresh);
+        }
+    }
+}

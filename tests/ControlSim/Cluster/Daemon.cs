@@ -1,0 +1,180 @@
+using System.Collections.Concurrent;
+using System.Net;
+using Microsoft.Extensions.Logging;
+using Ublk.ControlPlane.Control;
+using Ublk.ControlPlane.Identity;
+using Ublk.Node;
+using Ublk.Node.Admin;
+using Ublk.Node.Hosting;
+using Ublk.Node.Peers;
+using Ublk.Node.Volumes;
+
+namespace Ublk.ControlSim;
+
+/// <summary>One run of a daemon: the real <see cref="ClusterServices"/> on models.</summary>
+internal sealed class Daemon : IClusterHost, IClusterNode
+{
+    private readonly TaskCompletionSource _started = new();
+
+    public Daemon(Host host)
+    {
+        Host = host;
+        Time = new LocalTime(World.Clock, World.OnDefect);
+        var events = new RecentEvents(Time, (kind, subject, text) =>
+        {
+            World.Trace?.Invoke($"  {host.Name} {kind}: {text}");
+            World.Checks.ForEach(check => check.OnEvent(this, kind, subject));
+        });
+        Context = new NodeContext(new DefectLog(this), events, Audit: null!, Time, World.OnDefect);
+        Addresses = new AddressBook(directory: null, () => Metadata.State);
+        Network = new ModelNetwork(this);
+        Log = new ModelLog(this);
+        Volumes = new ModelVolumes(this);
+        Storage = new ModelStorage(this);
+        World.Watch(new ClusterServices(this, Routes, CancellationToken.None).RunAsync());
+    }
+
+    public Host Host { get; }
+
+    public Cluster Cluster => Host.Cluster;
+
+    public World World => Cluster.World;
+
+    public LocalTime Time { get; }
+
+    public ulong Nonce { get; } = HexIds.NextNonce();
+
+    public AdminRoutes Routes { get; } = new();
+
+    /// <summary>Closes its connections.</summary>
+    public LinkedList<Action> AtDeath { get; } = [];
+
+    public ModelNetwork Network { get; }
+
+    public ModelLog Log { get; }
+
+    public ModelVolumes Volumes { get; }
+
+    public ModelStorage Storage { get; }
+
+    public NodeSettings Settings { get; } = new()
+    {
+        Data = "/data", Run = "/run", Listen = IPAddress.None, WindowBytes = 0, Direct = default, Loops = 0,
+        LogFormat = default, CertificateLife = default, OrphanLife = TimeSpan.FromSeconds(15),
+        StatusTimeout = TimeSpan.FromMilliseconds(300),
+        Control = new ControlOptions { RebuildMs = Cluster.RebuildMs, UnheardMs = 6000 },
+    };
+
+    public NodeContext Context { get; }
+
+    public Task Started => _started.Task;
+
+    public IClusterNode Node => this;
+
+    public RunningNode Required => throw new NotSupportedException("this work needs a real node");
+
+    public NodeIdentity Identity => field ??=
+        new() { Cluster = Cluster.State.Cluster, Node = Host.Id, Name = Host.Name, Address = Host.Address };
+
+    public INodeMetadata Metadata => Log;
+
+    public AddressBook Addresses { get; }
+
+    public IRpcClient Rpcs => Network;
+
+    public SynchronizedController Control => field ??= new(Host.Id, Settings.Control, Time);
+
+    public ConcurrentDictionary<ulong, JobProgressReport> Jobs { get; } = [];
+
+    INodeStorage IClusterNode.Storage => Storage;
+
+    public void Start()
+    {
+        Addresses.Merge(Cluster.Hosts.Where(host => host.Id != 0)
+            .Select(host => new NodeContact(host.Id, host.Address, null, host.Level, 1)));
+        Storage.Map(Context.Rpcs);
+        Volumes.Map(Context.Rpcs);
+        Time.After(World.Random.Next(1, 50), _started.SetResult);
+    }
+
+    public void Die()
+    {
+        foreach (Action close in AtDeath)
+        {
+            close();
+        }
+
+        Time.IsDead = true;
+    }
+
+    // Keys are left out. The plan of the join is the product's.
+    public async Task BeginAsync(NodeRequest request, CancellationToken cancellationToken)
+    {
+        Daemon voter = World.Random.Pick(Cluster.Voters.Where(host => host.IsUp)).Daemon!;
+        var planner = new JoinPlanner(voter.Log, voter.Addresses, voter.Log.Levels, voter.Rpcs);
+        var join = new PeerJoinRequest("", "", Host.Name, Host.Address, "", "")
+        {
+            Level = Host.Level, Replaces = request.Replaces is not null, IsWitness = request.IsWitness,
+        };
+        ClusterCommand command = await Network.CallAsync(
+            voter.Host, 20_000,
+            (_, ended) => planner.PlanAsync(join, Cluster.AdmissionOf(Host, planner.IsWitness(join)), ended),
+            ModelNetwork.Silence, cancellationToken);
+        if (Cluster.Commit(command) is { Status: not CommandStatus.Done } refusal)
+        {
+            throw AttachmentRules.Refusal(refusal);
+        }
+
+        Log.Learn(Cluster.State);
+        Start();
+        Cluster.Stir();
+    }
+
+    public IServedVolume Served(string volume, string id) => throw new NotSupportedException();
+
+    public Task<IReadOnlyList<HeldVolume>> HeldAsync() =>
+        Task.FromResult<IReadOnlyList<HeldVolume>>([.. Volumes.All.Select(one => one.Held())]);
+
+    public Heartbeat BeatOf(IReadOnlyList<HeldVolume> held, bool isPausing) => new()
+    {
+        Node = Host.Id, Nonce = Nonce, HasDevices = true, IsPausing = isPausing, Level = Host.Level,
+        Heard = Control.Heard(), Volumes = held,
+        BadDisks = [.. Storage.Disks.Where(disk => disk.State != DiskState.Ok).Select(disk => disk.Name)],
+    };
+
+    public Task TellAsync(string voter, Heartbeat beat)
+    {
+        if (Cluster.HostAt(voter).Daemon is { Time.IsRunning: true } peer)
+        {
+            Network.Send(peer, () => peer.Control.Hear(beat));
+        }
+
+        return Task.CompletedTask;
+    }
+
+    // The product logs the exceptions that it does not expect, and goes on.
+    private sealed class DefectLog(Daemon daemon) : ILoggerFactory, ILogger
+    {
+        public void Log<TState>(
+            LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+            Func<TState, Exception?, string> formatter)
+        {
+            if (exception is not null && ExitCodes.Of(exception) is null)
+            {
+                daemon.World.OnDefect(exception);
+            }
+        }
+
+        public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Warning;
+
+        public IDisposable? BeginScope<TState>(TState state) where TState : notnull => null;
+
+        public ILogger CreateLogger(string categoryName) => this;
+
+        public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
+
+        public void Dispose()
+        {
+        }
+    }
+}

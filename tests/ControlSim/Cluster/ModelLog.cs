@@ -1,0 +1,135 @@
+namespace Ublk.ControlSim;
+
+/// <summary>A daemon's way to the log, with the outcomes that <see cref="ClusterMetadata"/> has.</summary>
+internal sealed class ModelLog : INodeMetadata
+{
+    private const int SearchMs = 8000;
+
+    private readonly Daemon _daemon;
+    private readonly Cluster _cluster;
+    private readonly NewestState _newest;
+
+    public ModelLog(Daemon daemon)
+    {
+        (_daemon, _cluster, _newest) = (daemon, daemon.Cluster, new NewestState(daemon.Host.Saved));
+        Voters = [.. _cluster.Voters.Select(voter => voter.Address)];
+        Levels = new LevelQuery(
+            this,
+            (address, ended) => daemon.Network.CallAsync(
+                _cluster.HostAt(address), 2000, (peer, _) => Task.FromResult(peer.Host.Level),
+                _ => NoLeader(), ended),
+            daemon.Addresses, daemon.Time);
+    }
+
+    public ClusterState State => _newest.State;
+
+    public string Address => _daemon.Host.Address;
+
+    public bool IsLeader => Leader == Address;
+
+    public string? Leader { get; private set; }
+
+    public IReadOnlyList<string> Voters { get; private set; }
+
+    public LevelQuery Levels { get; }
+
+    public void Learn(ClusterState state)
+    {
+        bool votes = _cluster.Voters.Contains(_daemon.Host);
+        if (state.Revision > State.Revision ||
+            (state.Revision == State.Revision && votes && !ReferenceEquals(state, State)))
+        {
+            _daemon.Host.Saved = votes ? state : state.WithoutSecrets();
+            _ = _newest.Offer(_daemon.Host.Saved, votes);
+            _daemon.Time.After(0, _daemon.Volumes.Follow);
+        }
+    }
+
+    /// <summary>Hears from the leader, or notices that there is none.</summary>
+    public void Refresh()
+    {
+        Leader = _daemon.Host.IsCutOff ? null : _cluster.Leader?.Host.Address;
+        if (Leader is not null)
+        {
+            Voters = [.. _cluster.Voters.Select(voter => voter.Address)];
+            Learn(_cluster.State);
+        }
+    }
+
+    public Task<ClusterState> ChangedAsync(ulong revision, CancellationToken cancellationToken = default) =>
+        _newest.ReachedAsync(revision + 1, cancellationToken);
+
+    public async Task<ClusterState> ReadAsync(CancellationToken cancellationToken = default)
+    {
+        _ = await FindLeaderAsync(cancellationToken);
+        ClusterState read = _cluster.State;
+        await _daemon.Time.DelayAsync(_daemon.Network.LatencyTo(_daemon.Host));
+        Learn(read);
+        return State;
+    }
+
+    public async Task<CommandAnswer> ExecuteAsync(
+        ClusterCommand command, CancellationToken cancellationToken = default)
+    {
+        try
+        {
+            return await ProposeAsync(await FindLeaderAsync(cancellationToken), command, cancellationToken);
+        }
+        catch (MetadataException unknown) when (unknown.Error == MetadataError.OutcomeUnknown &&
+            command is AttachVolume { Reason: null } or DetachVolume)
+        {
+            return await ProposeAsync(await FindLeaderAsync(cancellationToken), command, cancellationToken);
+        }
+    }
+
+    public Task<CommandAnswer> ExecuteHereAsync(
+        ClusterCommand command, CancellationToken cancellationToken = default) => IsLeader
+        ? ProposeAsync(_daemon.Host, command, cancellationToken)
+        : Task.FromException<CommandAnswer>(NoLeader());
+
+    public Task<ulong> BarrierHereAsync(CancellationToken cancellationToken = default) =>
+        _cluster.IsLedBy(_daemon) ? Task.FromResult(State.Revision) : Task.FromException<ulong>(NoLeader());
+
+    private static MetadataException NoLeader() => new(MetadataError.Unavailable, "there is no leader");
+
+    private static MetadataException Unknown() => new(MetadataError.OutcomeUnknown, "the outcome is unknown");
+
+    private async ValueTask<Host> FindLeaderAsync(CancellationToken cancellationToken)
+    {
+        for (int waitedMs = 0; waitedMs < SearchMs; waitedMs += 500)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            if (_cluster.Leader is { Time.IsDead: false } leader && _cluster.IsLedBy(leader) &&
+                !_daemon.Host.IsCutOff)
+            {
+                return leader.Host;
+            }
+
+            await _daemon.Time.DelayAsync(500);
+        }
+
+        throw NoLeader();
+    }
+
+    private async Task<CommandAnswer> ProposeAsync(Host to, ClusterCommand command, CancellationToken ended)
+    {
+        if (await Levels.ProblemOfAsync(CommandLevels.Of(command), ended) is { } problem)
+        {
+            return new() { Status = CommandStatus.Refused, Problem = problem, Reason = Reasons.OldProgram };
+        }
+
+        bool Fails() => _cluster.IsDoubtful && _cluster.World.Random.OneIn(5);
+        (CommandAnswer? answer, ClusterState state) = await _daemon.Network.CallAsync(
+            to, 5000,
+            (leader, _) => Task.FromResult(
+                (_cluster.IsLedBy(leader) && !Fails() ? _cluster.Commit(command) : null, _cluster.State)),
+            _ => Unknown(), ended);
+        if (answer is null || Fails())
+        {
+            throw Unknown();
+        }
+
+        Learn(state);
+        return answer;
+    }
+}

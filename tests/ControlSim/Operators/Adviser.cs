@@ -1,0 +1,68 @@
+using System.Text.RegularExpressions;
+
+namespace Ublk.ControlSim;
+
+/// <summary>The operator who types what 'volume explain' advises, in a finding's command or text.</summary>
+internal static partial class Adviser
+{
+    public static async Task FollowAsync(Step step)
+    {
+        Explanation explanation = await step.World.Check<HealthCheck>().ExplainAsync(step);
+        string line = step.Random.Pick(explanation.Findings
+            .SelectMany(one => Command().Matches($"{one.Command}; {one.Text}")).Select(one => one.Value));
+        step.World.Trace?.Invoke($"types: {line}");
+        await TypeAsync(step, line.Split(' ')[1..]);
+    }
+
+    private static Task TypeAsync(Step step, string[] words)
+    {
+        string[] All(string option) => [.. words.Skip(1).Where((_, at) => words[at] == option)];
+        string? node = All("--node").FirstOrDefault();
+        int? quorum = All("--quorum") is [var count] ? int.Parse(count) : null;
+        bool isForced = words.Contains("--force");
+        return words switch
+        {
+            ["volume", "attach", var volume, ..] => step.CallAsync(
+                VolumeApi.AttachVolume.For(volume),
+                new() { Node = node, Ublk = true, TakesOver = words.Contains("--takeover") }),
+            ["volume", "detach", var volume, ..] =>
+                step.CallAsync(VolumeApi.DetachVolume.For(volume), new(isForced)),
+            ["volume", "move", var volume, var to, ..] =>
+                step.CallAsync(VolumeApi.MoveVolume.For(volume), new(to)),
+            ["volume", "unshare", var volume, var from, ..] =>
+                step.CallAsync(VolumeApi.UnshareVolume.For(volume), new(from, isForced)),
+            ["volume", "delete", var volume, ..] => step.CallAsync(VolumeApi.DeleteVolume.For(volume)),
+            ["volume", "scrub", var volume, ..] => step.CallAsync(VolumeApi.ScrubVolume.For(volume)),
+            ["volume", "add-replica", ..] => VolumeVerbs.AddReplicaAsync(step, new(node, quorum ?? 0)),
+            ["volume", "remove-replica", _, var replica, ..] =>
+                VolumeVerbs.RemoveReplicaAsync(step, uint.Parse(replica)),
+            ["volume", "replace-replica", _, var replica, ..] =>
+                VolumeVerbs.ReplaceReplicaAsync(step, uint.Parse(replica), node),
+            ["volume", "set", ..] => VolumeVerbs.SetAsync(step, new()
+            {
+                WriteQuorum = quorum, Degrade = All("--degrade") is ["auto"] ? DegradePolicy.Auto : null,
+                Failover = All("--failover") is ["auto"] ? FailoverPolicy.Auto : null,
+            }),
+            ["volume", "accept-loss", var volume, ..] when AreOthersLost(step, All("--keep")) =>
+                step.CallAsync(VolumeApi.AcceptLoss.For(volume), new(All("--keep"), All("--is-off"))),
+            ["node", "drain", var name, ..] => step.CallAsync(NodeApi.DrainNode.For(name), new()),
+            ["node", "clean", var name] => step.CallAsync(NodeApi.CleanNode.For(name), new()),
+            ["node", "remove", var name] when IsLost(step, name) => step.CallAsync(NodeApi.RemoveNode.For(name)),
+            ["node", "uncordon", var name] => step.CallAsync(NodeApi.UncordonNode.For(name)),
+            ["node", "maintain", var name, "--end"] => step.CallAsync(NodeApi.EndMaintenance.For(name)),
+            ["node", "join", .., "--replaces", var name] when IsLost(step, name) =>
+                NodeVerbs.JoinAsync(step, name),
+            _ => throw new CommandException(ExitCode.Usage, "this advice changes nothing, or does not apply"),
+        };
+    }
+
+    private static bool IsLost(Step step, string name) => step.Cluster.Hosts.Exists(
+        host => host.IsLost && step.State.Node(host.Id)?.Name == name);
+
+    private static bool AreOthersLost(Step step, string[] kept) => step.Volume.Replicas
+        .Where(one => step.Volume.IsWanted(one.Id)).Select(step.Cluster.DiskOf)
+        .All(disk => disk.IsLost || kept.Contains(disk.Host.Name));
+
+    [GeneratedRegex(@"qublk (?!status|\w+ (?:list|show|explain|check))[\w@ -]*\w", RegexOptions.None, 1000)]
+    private static partial Regex Command();
+}

@@ -1,0 +1,92 @@
+namespace Ublk.ControlSim;
+
+/// <param name="Strike">Spoils a disk or its host, and returns what ends that; null if nothing does.</param>
+internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
+{
+    public static Fault[] All { get; } =
+    [
+        new("kill", disk =>
+        {
+            disk.Host.Kill();
+            return disk.Host.Start;
+        }),
+        new("freeze", disk =>
+        {
+            LocalTime? time = disk.Host.Daemon?.Time;
+            time?.Freeze();
+            return () => time?.Thaw();
+        }) { Delays = true },
+        Switch("cut off", (disk, isOn) => disk.Host.IsCutOff = isOn || disk.Host.IsLost) with { Delays = true },
+        Switch("lossy network", (disk, isOn) => disk.Host.IsLossy = isOn) with { Delays = true },
+        Switch("unknown outcomes", (disk, isOn) => disk.Host.Cluster.IsDoubtful = isOn),
+        Switch("pull disk", (disk, isOn) => disk.IsPulled = isOn),
+        Switch("hang disk", (disk, isOn) =>
+            disk.HungSinceMs = isOn ? disk.HungSinceMs ?? WorldOf(disk).NowMs : null) with { Delays = true },
+        Switch("fill disk", (disk, isOn) => disk.ForeignBytes =
+            isOn ? ModelDisk.TotalBytes - disk.UsedBytes - (WorldOf(disk).Random.Next(3) * Block.Bytes) : 0),
+        Switch("step clock", (disk, isOn) => disk.Host.Daemon?.Time.OffsetMs =
+            isOn ? WorldOf(disk).Random.Pick([-3_600_000, -20_000, 20_000, 3_600_000]) : 0),
+        new("rot", Rot),
+        new("lose disk", disk =>
+        {
+            disk.IsLost |= LeavesACopy(disk.Host.Cluster, other => other == disk);
+            return null;
+        }),
+        new("lose node", LoseNode),
+    ];
+
+    /// <summary>Whether it can make a node act on old news.</summary>
+    public bool Delays { get; init; }
+
+    /// <summary>Mostly a disk that work depends on, or one of the leader or of a writer.</summary>
+    public static ModelDisk TargetIn(Cluster cluster)
+    {
+        (ClusterState state, Random random) = (cluster.State, cluster.World.Random);
+        JobStep[] steps = [.. state.Jobs.SelectMany(job => job.Steps)];
+        ReplicaRecord[] replicas = [.. state.Volumes.SelectMany(volume => volume.Replicas)];
+        IEnumerable<ModelDisk> aimed = random.Next(6) switch
+        {
+            0 => cluster.Leader?.Host.Disks ?? [],
+            1 => cluster.Daemons.Where(one => one.Volumes.All.Count > 0).SelectMany(one => one.Storage.Disks),
+            2 => [],
+            _ => replicas.Where(one => steps.Any(step => step.Leaving == one || step.Incarnation == one.Incarnation))
+                .Select(cluster.DiskOf),
+        };
+        return random.Pick(aimed.DefaultIfEmpty(
+            random.Pick(replicas.Select(cluster.DiskOf).Append(cluster.Hosts[0].Disks[0]))));
+    }
+
+    private static World WorldOf(ModelDisk disk) => disk.Host.Cluster.World;
+
+    private static Fault Switch(string name, Action<ModelDisk, bool> set) => new(name, disk =>
+    {
+        set(disk, true);
+        return () => set(disk, false);
+    });
+
+    private static Action? Rot(ModelDisk disk)
+    {
+        if (disk.Replicas.SelectMany(one => one.Blocks).OfType<Block>().ToArray() is [_, ..] blocks)
+        {
+            WorldOf(disk).Random.Pick(blocks).IsRotten = true;
+        }
+
+        return null;
+    }
+
+    private static Action? LoseNode(ModelDisk disk)
+    {
+        Cluster cluster = disk.Host.Cluster;
+        if (cluster.Voters.Count(one => one != disk.Host && one is { IsLost: false, IsMember: true }) >= 2 &&
+            LeavesACopy(cluster, other => other.Host == disk.Host))
+        {
+            disk.Host.Lose();
+        }
+
+        return null;
+    }
+
+    private static bool LeavesACopy(Cluster cluster, Func<ModelDisk, bool> isHit) => cluster.State.Volumes.All(
+        volume => volume.Replicas.Any(one => volume.IsWanted(one.Id) &&
+            cluster.Find(volume, one) is { IsWhole: true, Disk.IsLost: false } replica && !isHit(replica.Disk)));
+}

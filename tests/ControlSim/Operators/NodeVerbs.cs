@@ -1,0 +1,79 @@
+namespace Ublk.ControlSim;
+
+/// <summary>The commands for nodes, disks and jobs.</summary>
+internal static class NodeVerbs
+{
+    public static Verb[] All { get; } =
+    [
+        new("cordon", 1, step => step.CallAsync(NodeApi.CordonNode.For(step.Node.Name))),
+        new("uncordon", 1, step => step.CallAsync(NodeApi.UncordonNode.For(
+            step.Random.Pick(step.State.Nodes.Where(node => node.IsMember && !node.TakesData)).Name))),
+        new("set domain", 1, step =>
+            step.CallAsync(NodeApi.ChangeNode.For(step.Node.Name), new($"rack{step.Random.Next(2)}"))),
+        new("drain", 3, DrainAsync),
+        new("maintain", 2, MaintainAsync),
+        new("balance", 1, async step => await step.AwaitAsync(await step.CallAsync(NodeApi.BalanceNodes))),
+        new("clean", 1, step => step.CallAsync(NodeApi.CleanNode.For(step.Node.Name), new())),
+        new("overcommit", 1, step => step.CallAsync(ClusterApi.ChangeCluster, new(step.Random.Next(1, 4)))),
+        new("join", 1, step => JoinAsync(step, replaces: null)),
+        new("join --replaces", 2, step => JoinAsync(
+            step, step.Random.Pick(step.Cluster.Hosts.Where(host => host.IsLost && host.IsMember)).Name)),
+        new("disk add", 2, step => AddDiskAsync(step, step.Random.Pick(step.Daemon.Host.Disks))),
+        new("disk drain", 3, DrainDiskAsync),
+    ];
+
+    public static async Task JoinAsync(Step step, string? replaces)
+    {
+        var host = new Host(step.Cluster, replaces ?? $"{step.Cluster.Name}{step.Cluster.Hosts.Count + 1}");
+        host.Start();
+        _ = await host.Daemon!.CallAsync(
+            NodeApi.BeginNode,
+            new() { Name = host.Name, Address = host.Address, Token = "token", Replaces = replaces });
+    }
+
+    private static async Task DrainAsync(Step step)
+    {
+        uint node = step.Node.Id;
+        await step.AchieveAsync(
+            NodeApi.DrainNode.For(step.Node.Name), new(), state => IsEmpty(state, one => one.Node == node));
+
+        // The model of the log always has three voters.
+        if (step.Cluster.Hosts.Count(host => host is { IsMember: true, IsLost: false }) > 4 ||
+            step.Cluster.HostOf(node).IsLost)
+        {
+            await step.AchieveAsync(
+                NodeApi.RemoveNode.For(step.Node.Name), Nothing.Value,
+                state => state.Node(node)?.Name != step.Node.Name);
+        }
+    }
+
+    private static async Task MaintainAsync(Step step)
+    {
+        await step.AchieveAsync(
+            NodeApi.MaintainNode.For(step.Node.Name), new(),
+            state => !state.Volumes.Any(one => VolumeVerbs.IsUsed(one) && one.Attachment!.Node == step.Node.Id));
+        await step.World.Time.DelayAsync(step.Random.Next(8000));
+        _ = await step.CallAsync(NodeApi.EndMaintenance.For(step.Node.Name));
+    }
+
+    private static async Task AddDiskAsync(Step step, ModelDisk disk)
+    {
+        step.Daemon = step.Random.Pick(step.Cluster.Daemons.Where(one => one.Host == disk.Host));
+        await step.AchieveAsync(
+            DiskApi.AddDisk, new() { Path = $"/{disk.Name}", Class = step.Random.Pick(["fast", null]) },
+            state => state.Node(disk.Host.Id)?.Disk(disk.Name) is { IsDraining: false });
+    }
+
+    private static async Task DrainDiskAsync(Step step)
+    {
+        ModelDisk disk = step.Cluster.DiskOf(step.Random.Pick(step.Volume.Replicas));
+        string node = step.State.Node(disk.Host.Id)?.Name ?? disk.Host.Name;
+        await step.AchieveAsync(
+            DiskApi.DrainDisk.For(node, disk.Name), new(),
+            state => IsEmpty(state, one => one.IsOn(disk.Host.Id, disk.Name)));
+        _ = await step.CallAsync(DiskApi.RemoveDisk.For(node, disk.Name));
+    }
+
+    private static bool IsEmpty(ClusterState state, Func<ReplicaRecord, bool> isThere) =>
+        !state.Volumes.Any(volume => volume.Standing != VolumeStanding.Deleting && volume.Replicas.Any(isThere));
+}

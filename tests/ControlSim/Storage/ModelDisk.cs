@@ -1,0 +1,146 @@
+using Ublk.Replication.Runtime;
+using Ublk.Replication.Snapshots;
+
+namespace Ublk.ControlSim;
+
+/// <summary>4 KiB on one disk. Files that share it have the same object, and a hole has none.</summary>
+internal sealed class Block(long stamp)
+{
+    public const int Bytes = 4096;
+
+    /// <summary>No volume has more blocks.</summary>
+    public const int Most = 8;
+
+    /// <summary>Names the write that it came from.</summary>
+    public long Stamp => stamp;
+
+    public bool IsRotten { get; set; }
+
+    /// <summary>Whether a scrub has found its rot, and the metadata was told.</summary>
+    public bool IsFound { get; set; }
+
+    public Block Copy() => new(stamp) { IsRotten = IsRotten };
+}
+
+internal sealed class ModelDisk(Host host, string name)
+{
+    public const long TotalBytes = 1L << 30;
+
+    /// <summary>How long a node takes to call a hung disk failing.</summary>
+    public const int HangMs = 10_000;
+
+    public Host Host => host;
+
+    public string Name => name;
+
+    public List<ModelReplica> Replicas { get; } = [];
+
+    /// <summary>What other programs have stored on it.</summary>
+    public long ForeignBytes { get; set; }
+
+    public bool IsPulled { get; set; }
+
+    public long? HungSinceMs { get; set; }
+
+    /// <summary>Whether it is gone for good.</summary>
+    public bool IsLost { get => field || host.IsLost; set; }
+
+    public bool Works => !IsPulled && !IsLost && HungSinceMs is null;
+
+    public long FreeBytes => Math.Max(0, TotalBytes - ForeignBytes - UsedBytes);
+
+    public long UsedBytes => Replicas.Sum(replica => replica.AllocatedBytes);
+
+    /// <summary>What its node knows of it.</summary>
+    public DiskState State => this switch
+    {
+        { IsPulled: true } or { IsLost: true } => DiskState.Missing,
+        _ when host.Cluster.World.NowMs - HungSinceMs > HangMs => DiskState.Failing,
+        _ when IsFull => DiskState.Full,
+        _ => DiskState.Ok,
+    };
+
+    public bool IsFull => ForeignBytes > 0 && FreeBytes < Block.Bytes;
+
+    public bool IsReadable => State is DiskState.Ok or DiskState.Full;
+
+    public string? Problem => State == DiskState.Ok ? null : $"/{name} is {State}";
+
+    public ModelReplica? Find(ReplicaName replica) => Replicas.Find(one => one.Name == replica);
+
+    public override string ToString() => $"{host.Name}/{name}";
+}
+
+/// <summary>The files of a replica. A volume is one region, so a replica is whole or of no use.</summary>
+internal sealed class ModelReplica(ModelDisk disk, PeerReplicaRequest request)
+{
+    public ModelDisk Disk => disk;
+
+    public ReplicaName Name => request.Name;
+
+    public string Incarnation => request.Incarnation;
+
+    public string Image { get; } = $"/{disk.Name}/{request.Name.Volume}-{request.Name.Replica}.img";
+
+    public long SizeBytes { get; set; } = request.SizeBytes;
+
+    public Block?[] Blocks { get; } = new Block?[Block.Most];
+
+    /// <summary>The position of each block's last write.</summary>
+    public StreamPoint[] Written { get; } = new StreamPoint[Block.Most];
+
+    public StreamPoint Position { get; set; }
+
+    public ulong Promised { get; set; }
+
+    public ulong Configuration { get; set; }
+
+    /// <summary>False while it knows that it lacks something.</summary>
+    public bool IsWhole { get; set; } = request.IsFirst;
+
+    /// <summary>Whether a write has failed for lack of space, and there is still none.</summary>
+    public bool IsStarved { get => field = field && disk.IsFull; set; }
+
+    public bool IsOpen => disk.Works && !IsStarved;
+
+    /// <summary>The daemon in which a read has failed its checksum.</summary>
+    public Daemon? DamageSeenBy { get; set; }
+
+    public string? Damage => DamageSeenBy is { Time.IsDead: false } ? "a block fails its checksum" : null;
+
+    public long? OrphanSinceMs { get; set; }
+
+    public long AllocatedBytes => Block.Bytes * Blocks.Count(block => block is not null);
+
+    /// <summary>Whether a block can be written. If not, the replica closes.</summary>
+    public bool Admits(int block)
+    {
+        IsStarved |= Blocks[block] is null && disk.IsFull;
+        return !IsStarved;
+    }
+
+    public void Put(int block, Block? data, StreamPoint at) => (Blocks[block], Written[block]) = (data, at);
+
+    public ReplicaStatus Status()
+    {
+        ReplicaFault fault = disk.State switch
+        {
+            DiskState.Missing => ReplicaFault.FileMissing,
+            DiskState.Failing => ReplicaFault.DiskFailed,
+            _ => IsStarved ? ReplicaFault.NoSpace : ReplicaFault.None,
+        };
+        if (fault != ReplicaFault.None)
+        {
+            return new() { Name = Name, Image = Image, IsOpen = false, Fault = fault, Problem = disk.Problem };
+        }
+
+        return new ReplicaStatus
+        {
+            Name = Name, Image = Image, IsOpen = true, Damage = Damage, MissingRegions = IsWhole ? 0 : 1,
+            Configuration = Configuration, Epoch = Position.Epoch, Applied = Position.Sequence,
+            AllocatedBytes = AllocatedBytes,
+        };
+    }
+
+    public override string ToString() => $"replica {Name.Replica} on {disk}";
+}

@@ -1,0 +1,169 @@
+using Ublk.Node.Volumes;
+using Ublk.Replication.Primary;
+using Ublk.Wire.Ids;
+
+namespace Ublk.ControlSim;
+
+/// <summary>Stands for <see cref="NodeVolumes"/>: attaches and detaches, one request at a time.</summary>
+internal sealed class ModelVolumes(Daemon daemon)
+{
+    private const int ServeMs = 30_000;
+
+    private readonly SerialQueue _changes = new();
+    private readonly Dictionary<string, ulong> _endedEpochs = new(StringComparer.Ordinal);
+    private string? _changing;
+
+    public List<ModelAttachment> All { get; } = [];
+
+    private uint Node => daemon.Host.Id;
+
+    public void Map(RpcRoutes routes)
+    {
+        routes.Map(
+            NodeRpcs.Attach, (request, ended) => InTurnAsync(request.Volume, () => AttachAsync(request, ended)));
+        routes.Map(NodeRpcs.Detach, (request, _) => InTurnAsync(request.Volume, () => DetachAsync(request)));
+        routes.MapOrder(NodeRpcs.Scrub, request =>
+        {
+            (Find(request.Volume) ?? throw new CommandException(
+                ExitCode.NotFound, $"volume {request.Volume} is not attached here")).Scrub.Start();
+            return Task.CompletedTask;
+        });
+        Follow();
+    }
+
+    public ModelAttachment? Find(string volume) => All.Find(one => one.Name == volume && one.IsKept);
+
+    /// <summary>Acts on news. It takes the volumes of an earlier run, of a failover and of a turn.</summary>
+    public void Follow()
+    {
+        foreach (ModelAttachment attachment in All.ToArray())
+        {
+            attachment.Follow();
+        }
+
+        foreach (VolumeRecord volume in daemon.Log.State.Volumes)
+        {
+            if (volume.AttachmentOn(Node) is { } own && volume.Name != _changing &&
+                (own.Nonce != daemon.Nonce || own is { Reason: not null } or { SharedUpTo: > 0 }) &&
+                Find(volume.Name) is null && volume.Epoch > _endedEpochs.GetValueOrDefault(volume.Id))
+            {
+                Begin(volume, PeerAttachRequest.As(volume.Name, own)).IsKept = true;
+            }
+        }
+    }
+
+    public void Forget(ModelAttachment attachment)
+    {
+        _endedEpochs[attachment.Id] = attachment.Volume.Epoch;
+        _ = All.Remove(attachment);
+    }
+
+    private Task<T> InTurnAsync<T>(string volume, Func<Task<T>> change) => _changes.RunAsync(async () =>
+    {
+        _changing = volume;
+        try
+        {
+            return await change();
+        }
+        finally
+        {
+            _changing = null;
+            Follow();
+        }
+    });
+
+    private ModelAttachment Begin(VolumeRecord volume, PeerAttachRequest request)
+    {
+        All.Add(new ModelAttachment(daemon, volume, request));
+        daemon.Time.After(0, All[^1].Follow);
+        return All[^1];
+    }
+
+    private async Task<AttachmentReport> AttachAsync(PeerAttachRequest request, CancellationToken ended)
+    {
+        if (Find(request.Volume) is { } there)
+        {
+            if (request.TakesOver && there.Volume is { Sharing.Standby.Node: var standby } shared)
+            {
+                uint partner = standby == Node ? shared.Attachment!.Node : standby;
+                await ExecuteAsync(new UnshareVolume(there.Name, partner).For(there.Id));
+                return there.Report();
+            }
+
+            return there.IsAs(request) ? there.Report() : throw new CommandException(
+                ExitCode.Busy, $"volume {request.Volume} is attached here with different options");
+        }
+
+        VolumeRecord volume = AttachmentRules.Check(
+            await daemon.Log.ReadAsync(ended), request.IsShare ? request with { TakesOver = true } : request,
+            new NodeId(Node), daemon.Nonce);
+        var record = new AttachmentRecord
+        {
+            Node = Node, Nonce = daemon.Nonce, Epoch = 0, IsDevice = request.IsDevice, Nbd = request.Nbd,
+            IsReadOnly = request.IsReadOnly,
+        };
+        await ExecuteAsync(request.IsShare
+            ? new ShareVolume(volume.Name, record, daemon.Time.GetUtcNow().ToUnixTimeMilliseconds())
+            : ModelAttachment.CommandOf(daemon, volume, request));
+        ModelAttachment begun = Begin(daemon.Log.State.VolumeWithId(volume.Id) ?? volume, request);
+        long limitMs = daemon.World.NowMs + ServeMs;
+        daemon.Time.After(ServeMs, begun.Changed.Raise);
+        await using CancellationTokenRegistration waking = ended.Register(begun.Changed.Raise);
+        while (begun is { IsServed: false, Loss: null } && daemon.World.NowMs < limitMs &&
+            !ended.IsCancellationRequested)
+        {
+            await begun.Changed.Next;
+        }
+
+        if (!begun.IsServed && (ended.IsCancellationRequested || begun.Stage != PrimaryStage.Reconciling))
+        {
+            await GiveUpAsync(begun, request.IsShare).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw new CommandException(ExitCode.TimedOut, $"volume {volume.Name} was not ready in time");
+        }
+
+        begun.IsKept = true;
+        return begun.Report();
+    }
+
+    private async Task<Nothing> DetachAsync(PeerDetachRequest request)
+    {
+        if (Find(request.Volume) is { } there && (!request.IsOnlyTemporary || !there.HasFrontend))
+        {
+            string? problem = request switch
+            {
+                { IsUnshare: true } => SharingRules.ProblemOfUnsharing(daemon.Log.State, there.Volume, Node),
+                { IsForced: false } => SharingRules.ObstacleOf(daemon.Log.State, there.Volume),
+                _ => null,
+            };
+            if (problem is not null)
+            {
+                throw new CommandException(ExitCode.Busy, problem);
+            }
+
+            await GiveUpAsync(there, request.IsUnshare);
+        }
+
+        return Nothing.Value;
+    }
+
+    private async Task GiveUpAsync(ModelAttachment attachment, bool isUnshare)
+    {
+        attachment.End("it was detached");
+        await attachment.Proposed;
+        if ((await daemon.Log.ReadAsync()).Volume(attachment.Name) is { Attachment: { } now } volume &&
+            volume.AttachmentOn(Node) is not null)
+        {
+            ClusterCommand end = isUnshare && volume.Sharing is not null
+                ? new UnshareVolume(volume.Name, Node) : new DetachVolume(volume.Name, now.Epoch);
+            _ = await daemon.Log.ExecuteAsync(end.For(attachment.Id));
+        }
+    }
+
+    private async Task ExecuteAsync(ClusterCommand command)
+    {
+        if (await daemon.Log.ExecuteAsync(command) is { Status: not CommandStatus.Done } refusal)
+        {
+            throw AttachmentRules.Refusal(refusal);
+        }
+    }
+}
