@@ -21,6 +21,26 @@ public sealed class FollowingTests
     });
 
     [Fact]
+    public Task ItsSourceCanBeRolledBackAndRenamedBesideItsRounds() => SmallSites.RunAsync(async (a, b) =>
+    {
+        byte[] monday = await a.CreateFullAsync("db", 32, seed: 1);
+        _ = await a.TakeAsync(Of("db", "monday"));
+        _ = await a.RewriteAsync("db", 1, seed: 2);
+        (await b.FollowAsync(a, "db", "--wait")).Done();
+        await b.DoAsync("standby", "set", "db", "--every", "1s");
+        for (int turn = 0; turn < 3; turn++)
+        {
+            await TwoSites.CaughtUpAsync(b);
+            await a.DoAsync("snapshot", "rollback", "db@monday", "--yes");
+            await a.DoAsync("volume", "rename", "db", "shop");
+            await a.DoAsync("volume", "rename", "shop", "db");
+        }
+
+        await b.DoAsync("standby", "promote", "db");
+        AreSame(monday, await b.BytesAsync("db"));
+    });
+
+    [Fact]
     public Task AnAdministratorsAccessGetsAWarning() => SmallSites.RunAsync(async (a, b) =>
     {
         const string Warning = "may delete everything";
