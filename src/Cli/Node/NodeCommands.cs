@@ -147,7 +147,7 @@ internal sealed class NodeCommands(CompletionNames names)
     {
         var plan = new Option<bool>("--plan") { Description = "Only show which replicas would move" };
         return new Verb("balance", "Spread the replicas evenly over the nodes",
-            "Replicas move one at a time, until all nodes have promised about the same share of their " +
+            "Replicas move until all nodes have promised about the same share of their " +
             "space. The volumes stay in use.",
             examples: ["node balance --plan", "node balance"])
         {
