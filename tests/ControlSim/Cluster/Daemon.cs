@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Net;
 using Microsoft.Extensions.Logging;
 using Ublk.ControlPlane.Control;
@@ -15,6 +14,7 @@ namespace Ublk.ControlSim;
 internal sealed class Daemon : IClusterHost, IClusterNode
 {
     private readonly TaskCompletionSource _started = new();
+    private string _tracedNotes = "";
 
     public Daemon(Host host)
     {
@@ -84,7 +84,7 @@ internal sealed class Daemon : IClusterHost, IClusterNode
 
     public SynchronizedController Control => field ??= new(Host.Id, Settings.Control, Time);
 
-    public ConcurrentDictionary<ulong, JobProgressReport> Jobs { get; } = [];
+    public NodeWork Work { get; } = new();
 
     INodeStorage IClusterNode.Storage => Storage;
 
@@ -144,6 +144,12 @@ internal sealed class Daemon : IClusterHost, IClusterNode
 
     public Task TellAsync(string voter, Heartbeat beat)
     {
+        if (World.Trace is { } trace && string.Join(" | ", Work.Notes.Select(note => note.Text)) is var notes &&
+            notes != _tracedNotes)
+        {
+            trace($"  {Host.Name} plans: {_tracedNotes = notes}");
+        }
+
         if (Cluster.HostAt(voter).Daemon is { Time.IsRunning: true } peer)
         {
             Network.Send(peer, () => peer.Control.Hear(beat));

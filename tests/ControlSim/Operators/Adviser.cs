@@ -45,6 +45,7 @@ internal static partial class Adviser
             }),
             ["volume", "accept-loss", var volume, ..] when AreOthersLost(step, All("--keep")) =>
                 step.CallAsync(VolumeApi.AcceptLoss.For(volume), new(All("--keep"), All("--is-off"))),
+            ["job", "cancel", var job] => step.CallAsync(ClusterApi.CancelJob.For(job)),
             ["node", "drain", var name, ..] => step.CallAsync(NodeApi.DrainNode.For(name), new()),
             ["node", "clean", var name] => step.CallAsync(NodeApi.CleanNode.For(name), new()),
             ["node", "remove", var name] when IsLost(step, name) => step.CallAsync(NodeApi.RemoveNode.For(name)),

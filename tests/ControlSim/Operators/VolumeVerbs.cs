@@ -29,6 +29,7 @@ internal static class VolumeVerbs
             step, new() { WriteQuorum = step.Random.Next(step.Volume.Replicas.Count) + 1 })),
         new("set degrade", 1, step => SetAsync(step, new() { Degrade = (DegradePolicy)step.Random.Next(2) })),
         new("set scrub", 1, step => SetAsync(step, new() { ScrubSeconds = 20 })),
+        new("job cancel", 2, CancelAsync),
         new("scrub", 2, async step =>
             await step.AwaitAsync(await step.CallAsync(VolumeApi.ScrubVolume.For(step.Prefer(IsUsed))))),
     ];
@@ -96,6 +97,21 @@ internal static class VolumeVerbs
 
     public static Task ReplaceReplicaAsync(Step step, uint replica, string? node) => step.ChangeAsync(
         VolumeApi.ReplaceReplica.For(step.Name, replica), new(node), now => !now.IsWanted(replica));
+
+    public static async Task CancelAsync(Step step)
+    {
+        for (Task late = step.World.Time.DelayAsync(8000);
+            !late.IsCompleted && !step.State.Jobs.Any(job => job.IsRunning);)
+        {
+            _ = await Task.WhenAny(late, step.Cluster.Committed.Next);
+        }
+
+        await step.World.Time.DelayAsync(step.Random.Next(5 * step.World.CopyMs));
+        ulong id = step.Random.Pick(step.State.Jobs.Where(job => job.IsRunning)).Id;
+        await step.AchieveAsync(
+            ClusterApi.CancelJob.For(id), Nothing.Value,
+            state => state.Jobs.Any(job => job.Id == id && !job.IsRunning));
+    }
 
     private static Task SetReplicasAsync(Step step) => SetAsync(step, new()
     {

@@ -3,7 +3,7 @@ namespace Ublk.ControlSim;
 /// <summary>One seed: some volumes, then commands among faults, and then the wait until all is settled.</summary>
 internal sealed class History(World world, Profile profile)
 {
-    private const int SettleMs = 400_000, RemedyMs = 4000;
+    private const int SettleMs = 240_000, RemedyMs = 4000;
 
     private readonly Random _random = world.Random;
     private readonly List<(string Name, Task Work)> _commands = [];

@@ -29,6 +29,11 @@ internal static class Program
             if (world.Failure is { } failure)
             {
                 failures.Add((seed, failure));
+                if (Text("--traces") is { } folder && failures.Count(one => one.Failure.Check == failure.Check) <= 4)
+                {
+                    using var file = new StreamWriter(Path.Combine(folder, $"{seed}"));
+                    _ = await History.RunAsync(seed, file.WriteLine);
+                }
             }
 
             if (Stopwatch.GetElapsedTime(began).TotalSeconds > Number("--seconds") ||

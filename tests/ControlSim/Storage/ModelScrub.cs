@@ -8,6 +8,8 @@ internal sealed class ModelScrub(ModelAttachment attachment)
 {
     public ScrubState? State { get; private set; }
 
+    public bool IsStopped { get; set; }
+
     private Daemon Daemon => attachment.Daemon;
 
     public void Start()
@@ -17,6 +19,7 @@ internal sealed class ModelScrub(ModelAttachment attachment)
             throw new CommandException(ExitCode.Busy, "a scrub is running, or the volume is not served");
         }
 
+        IsStopped = false;
         State = new ScrubState
         {
             IsRunning = true, BeganAt = Daemon.Time.GetUtcNow(),
@@ -28,7 +31,7 @@ internal sealed class ModelScrub(ModelAttachment attachment)
     private async Task RunAsync(VolumeRecord before, ScrubState ended)
     {
         await Daemon.Time.DelayAsync(2 * Daemon.World.CopyMs);
-        if (attachment.Writer is not { } writer || !writer.CanServe())
+        if (IsStopped || attachment.Writer is not { } writer || !writer.CanServe())
         {
             State = ended with { IsBrokenOff = true, Result = "was interrupted" };
             return;

@@ -25,7 +25,7 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
 
     public void Map(RpcRoutes routes)
     {
-        routes.Map(NodeRpcs.Report, (only, _) => Task.FromResult(Report(only)));
+        routes.Map(NodeRpcs.Report, (only, _) => Task.FromResult(daemon.Work.AddTo(Report(only))));
         routes.Map(NodeRpcs.MakeReplica, MakeAsync);
         routes.MapOrder(NodeRpcs.MakeSpace, async request =>
         {
@@ -167,7 +167,7 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
             DiskProblem = disks.All(disk => disk.Problem is not null) ? disks.FirstOrDefault()?.Problem : null,
             CertificateExpiresAt = daemon.Time.GetUtcNow().AddDays(90),
             HasDevices = true, DecidesRemovals = true,
-            Jobs = [.. daemon.Jobs.Values], Control = daemon.Control.Notes,
+            Control = daemon.Control.Notes,
             Attachments = [.. daemon.Volumes.All.Select(one => one.Report())],
             Replicas = [.. StatusesOf(only)],
             Orphans = [.. Replicas.Where(one => only is null && one.Disk.IsReadable && ListerOf(one) is null)

@@ -28,6 +28,11 @@ internal sealed class ModelVolumes(Daemon daemon)
                 ExitCode.NotFound, $"volume {request.Volume} is not attached here")).Scrub.Start();
             return Task.CompletedTask;
         });
+        routes.MapOrder(NodeRpcs.StopScrub, request =>
+        {
+            Find(request.Volume)?.Scrub.IsStopped = true;
+            return Task.CompletedTask;
+        });
         Follow();
     }
 
