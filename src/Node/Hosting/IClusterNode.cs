@@ -1,9 +1,9 @@
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Peers;
-using Ublk.Node.Standbys;
 using Ublk.Node.Volumes;
 
 namespace Ublk.Node.Hosting;

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.IO.Compression;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.Replication.Snapshots;

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Text.Json.Serialization;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;

@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;

@@ -1,3 +1,5 @@
+using Ublk.Node.Snapshots.Storage;
+
 namespace Ublk.ControlSim;
 
 /// <summary>Watches one history, and calls <see cref="World.Fail"/> when a promise is broken.</summary>
@@ -6,6 +8,7 @@ internal abstract class Check
     public static Check[] AllFor(World world) =>
     [
         new CopyCheck(world), new NumberCheck(world), new HealthCheck(world), new ProgressCheck(),
+        new ContentsCheck(world), new SnapshotCheck(world), new StandbyCheck(world),
     ];
 
     public virtual void OnCommit(Cluster cluster, ClusterState before, ClusterCommand command)
@@ -21,6 +24,27 @@ internal abstract class Check
     }
 
     public virtual void OnDeleting(ModelReplica replica)
+    {
+    }
+
+    public virtual void OnWritten(ModelAttachment attachment)
+    {
+    }
+
+    public virtual void OnFlushed(ModelAttachment attachment)
+    {
+    }
+
+    public virtual void OnCut(ModelImage cut)
+    {
+    }
+
+    public virtual void OnKept(ModelImage copy)
+    {
+    }
+
+    /// <param name="rank">As what it has given way for lack of space; null if it was deleted.</param>
+    public virtual void OnDropped(ModelImage copy, SpaceUse? rank)
     {
     }
 

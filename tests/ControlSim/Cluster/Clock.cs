@@ -9,6 +9,9 @@ internal sealed class Clock : IThreadPoolWorkItem
 
     public long NowMs { get; private set; }
 
+    /// <summary>How far all calendars were moved on, for the sake of schedules.</summary>
+    public long LeapMs { get; set; }
+
     /// <summary>How many events have been scheduled.</summary>
     public long Events { get; private set; }
 
@@ -59,7 +62,7 @@ internal sealed class LocalTime(Clock clock, Action<Exception> onDefect) : TimeP
 
     public override long GetTimestamp() => clock.NowMs;
 
-    public override DateTimeOffset GetUtcNow() => s_start.AddMilliseconds(clock.NowMs + OffsetMs);
+    public override DateTimeOffset GetUtcNow() => s_start.AddMilliseconds(clock.NowMs + clock.LeapMs + OffsetMs);
 
     public override ITimer CreateTimer(
         TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Ublk.Node.Snapshots.Storage;
 
 namespace Ublk.ControlSim;
 
@@ -14,6 +15,7 @@ internal sealed class Cluster
     {
         (World, Name) = (world, name);
         world.Clusters.Add(this);
+        SharesBlocks = world.Random.Pick<bool?>([true, true, false, null]);
         for (int number = 1; number <= nodes; number++)
         {
             var host = new Host(this, $"{name}{number}");
@@ -34,6 +36,17 @@ internal sealed class Cluster
     public string Name { get; }
 
     public List<Host> Hosts { get; } = [];
+
+    public Cluster Other => World.Clusters.Single(one => one != this);
+
+    public bool HasOlderNode => Hosts.Exists(host => host.Level < ClusterRules.Level);
+
+    /// <summary>Whether its filesystems have reflinks; null if some have.</summary>
+    public bool? SharesBlocks { get; }
+
+    public SnapshotRoom SnapshotRoom { get; set; } = SnapshotRoom.Default;
+
+    public TaskCompletionSource FirstCut { get; } = new();
 
     /// <summary>Every state that was committed.</summary>
     public List<ClusterState> States { get; } = [ClusterState.Empty];
@@ -70,6 +83,10 @@ internal sealed class Cluster
     /// <summary>Null if its files do not exist.</summary>
     public ModelReplica? Find(VolumeRecord volume, ReplicaRecord replica) =>
         DiskOf(replica).Find(new ReplicaName(volume.Id, replica.Id));
+
+    /// <summary>Also those on disks that are lost.</summary>
+    public IEnumerable<ModelImage> CopiesOf(SnapshotKey snapshot) => Hosts.SelectMany(host => host.Disks)
+        .SelectMany(disk => disk.Images).Where(image => image.Kept?.Key == snapshot);
 
     public void Start()
     {

@@ -1,5 +1,6 @@
 using System.Net;
 using Microsoft.Extensions.Logging;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Identity;
 using Ublk.Node;
@@ -57,6 +58,8 @@ internal sealed class Daemon : IClusterHost, IClusterNode
 
     public ModelStorage Storage { get; }
 
+    public ModelStore Store => field ??= new(this);
+
     public NodeSettings Settings { get; } = new()
     {
         Data = "/data", Run = "/run", Listen = IPAddress.None, WindowBytes = 0, Direct = default, Loops = 0,
@@ -93,6 +96,7 @@ internal sealed class Daemon : IClusterHost, IClusterNode
         Addresses.Merge(Cluster.Hosts.Where(host => host.Id != 0)
             .Select(host => new NodeContact(host.Id, host.Address, null, host.Level, 1)));
         Storage.Map(Context.Rpcs);
+        Store.Map(Context.Rpcs);
         Volumes.Map(Context.Rpcs);
         Time.After(World.Random.Next(1, 50), _started.SetResult);
     }
@@ -130,7 +134,13 @@ internal sealed class Daemon : IClusterHost, IClusterNode
         Cluster.Stir();
     }
 
-    public IServedVolume Served(string volume, string id) => throw new NotSupportedException();
+    public IServedVolume Served(string volume, string id) => Volumes.Find(volume) is { } found && found.Id == id
+        ? found.Served : throw new CommandException(ExitCode.Busy, $"volume {volume} has left its host");
+
+    // Only voters have the text of an access.
+    public SourceCluster Connect(string access) => access is not ""
+        ? new(Cluster.Other.State.Cluster, new SiteLink(this), Time)
+        : throw new CommandException(ExitCode.BadImage, "the standby's access is empty");
 
     public Task<IReadOnlyList<HeldVolume>> HeldAsync() =>
         Task.FromResult<IReadOnlyList<HeldVolume>>([.. Volumes.All.Select(one => one.Held())]);

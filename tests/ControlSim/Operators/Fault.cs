@@ -86,7 +86,7 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
         return null;
     }
 
-    private static bool LeavesACopy(Cluster cluster, Func<ModelDisk, bool> isHit) => cluster.State.Volumes.All(
+    public static bool LeavesACopy(Cluster cluster, Func<ModelDisk, bool> isHit) => cluster.State.Volumes.All(
         volume => volume.Replicas.Any(one => volume.IsWanted(one.Id) &&
             cluster.Find(volume, one) is { IsWhole: true, Disk.IsLost: false } replica && !isHit(replica.Disk)));
 }

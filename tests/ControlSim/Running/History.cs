@@ -31,7 +31,7 @@ internal sealed class History(World world, Profile profile)
     {
         await PrepareAsync();
         Verb[] verbs = [.. SomeOf(profile.Verbs, 2, 10).SelectMany(one => Enumerable.Repeat(one, one.Weight))];
-        Fault[] faults = SomeOf(Fault.All, 1, 4);
+        Fault[] faults = SomeOf([.. Fault.All, .. profile.Faults], 1, 4);
         int calm = _random.Pick([1, 2, 2, 4]);
         for (int left = _random.Next(4, 13); left > 0; left--)
         {

@@ -9,9 +9,28 @@ internal sealed record Profile(string Name, Verb[] Verbs)
         new("nodes", [.. VolumeVerbs.Replicas, .. NodeVerbs.All]),
         new("volumes",
             [.. VolumeVerbs.Volumes, .. VolumeVerbs.Replicas, .. VolumeVerbs.Attachments, .. NodeVerbs.All]),
+        new("snapshots", [.. SnapshotVerbs.All, .. SnapshotVerbs.All, .. VolumeVerbs.Attachments])
+        {
+            PrepareAsync = SnapshotVerbs.PrepareAsync, Faults = DataFaults.All,
+        },
+        new("copies", [.. SnapshotVerbs.All, .. VolumeVerbs.Volumes, .. VolumeVerbs.Replicas, .. NodeVerbs.All])
+        {
+            PrepareAsync = SnapshotVerbs.PrepareAsync, Faults = DataFaults.All,
+        },
+        new("schedules", [.. ScheduleVerbs.All, .. SnapshotVerbs.All])
+        {
+            PrepareAsync = ScheduleVerbs.PrepareAsync, Faults = DataFaults.All,
+        },
+        new("standbys", [.. StandbyVerbs.All, .. StandbyVerbs.All, .. SnapshotVerbs.All, .. VolumeVerbs.Volumes])
+        {
+            PrepareAsync = StandbyVerbs.PrepareAsync, Faults = DataFaults.All, Clusters = 2,
+        },
     ];
 
     public int Clusters { get; init; } = 1;
+
+    /// <summary>Those that it has beside the usual ones.</summary>
+    public Fault[] Faults { get; init; } = [];
 
     /// <summary>Runs without faults, once the first cluster has its volumes.</summary>
     public Func<Step, Task> PrepareAsync { get; init; } = _ => Task.CompletedTask;

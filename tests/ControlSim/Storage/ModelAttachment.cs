@@ -38,6 +38,8 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
 
     public ModelScrub Scrub => field ??= new ModelScrub(this);
 
+    public ModelServed Served => field ??= new ModelServed(this);
+
     public Signal Changed { get; } = new();
 
     public Task Proposed { get; private set; } = Task.CompletedTask;
@@ -105,7 +107,7 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
         _waiting++;
         await daemon.Time.DelayAsync(daemon.World.Random.Next(1, 20));
         Follow();
-        while (Loss is null && !(Writer is { } writer && writer.CanServe() && attempt(writer)))
+        while (Loss is null && !(!Served.IsHeld && Writer is { } writer && writer.CanServe() && attempt(writer)))
         {
             await Changed.Next;
         }
@@ -130,6 +132,7 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
         Configuration = Stage == PrimaryStage.Serving ? Writer!.InForce.Number : 0,
         SizeBytes = Writer?.InForce.SizeBytes ?? 0, IsSettled = Writer is { IsSettled: true },
         LacksLease = Writer is not { HasLease: true },
+        FilledBytes = Served.FilledBytes > 0 ? Served.FilledBytes : null,
         Places = Writer is null ? [] : [.. Volume.Replicas.Select(Writer.PlaceOf)],
     };
 

@@ -35,8 +35,21 @@ internal sealed class ModelDisk(Host host, string name)
 
     public List<ModelReplica> Replicas { get; } = [];
 
+    /// <summary>The saved cuts and the copies of snapshots.</summary>
+    public List<ModelImage> Images { get; } = [];
+
+    public bool SharesBlocks { get; set; } = host.Cluster.SharesBlocks ?? host.Cluster.World.Random.OneIn(2);
+
     /// <summary>What other programs have stored on it.</summary>
-    public long ForeignBytes { get; set; }
+    public long ForeignBytes
+    {
+        get;
+        set
+        {
+            field = value;
+            host.Daemon?.Store.Watch(this);
+        }
+    }
 
     public bool IsPulled { get; set; }
 
@@ -49,7 +62,11 @@ internal sealed class ModelDisk(Host host, string name)
 
     public long FreeBytes => Math.Max(0, TotalBytes - ForeignBytes - UsedBytes);
 
-    public long UsedBytes => Replicas.Sum(replica => replica.AllocatedBytes);
+    public long UsedBytes => host.Cluster.FirstCut.Task.IsCompleted
+        ? Block.Bytes * Blocks.Distinct().Count() : Replicas.Sum(replica => replica.AllocatedBytes);
+
+    private IEnumerable<Block> Blocks =>
+        Replicas.SelectMany(one => one.Blocks).Concat(Images.SelectMany(one => one.Blocks)).OfType<Block>();
 
     /// <summary>What its node knows of it.</summary>
     public DiskState State => this switch
@@ -65,6 +82,9 @@ internal sealed class ModelDisk(Host host, string name)
     public bool IsReadable => State is DiskState.Ok or DiskState.Full;
 
     public string? Problem => State == DiskState.Ok ? null : $"/{name} is {State}";
+
+    /// <summary>Whether only one file has a block, so that it can be overwritten in place.</summary>
+    public bool IsOwned(Block? block) => Blocks.Count(one => one == block) == 1;
 
     public ModelReplica? Find(ReplicaName replica) => Replicas.Find(one => one.Name == replica);
 
@@ -91,6 +111,9 @@ internal sealed class ModelReplica(ModelDisk disk, PeerReplicaRequest request)
 
     public StreamPoint Position { get; set; }
 
+    /// <summary>Those in which it was served.</summary>
+    public SortedSet<ulong> Epochs { get; } = [];
+
     public ulong Promised { get; set; }
 
     public ulong Configuration { get; set; }
@@ -115,11 +138,15 @@ internal sealed class ModelReplica(ModelDisk disk, PeerReplicaRequest request)
     /// <summary>Whether a block can be written. If not, the replica closes.</summary>
     public bool Admits(int block)
     {
-        IsStarved |= Blocks[block] is null && disk.IsFull;
+        IsStarved |= disk.IsFull && !disk.IsOwned(Blocks[block]);
         return !IsStarved;
     }
 
-    public void Put(int block, Block? data, StreamPoint at) => (Blocks[block], Written[block]) = (data, at);
+    public void Put(int block, Block? data, StreamPoint at)
+    {
+        (Blocks[block], Written[block]) = (data, at);
+        disk.Host.Daemon?.Store.Watch(disk);
+    }
 
     public ReplicaStatus Status()
     {

@@ -17,7 +17,8 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
     public IEnumerable<(string Volume, ScrubState? State)> Scrubs =>
         [.. daemon.Volumes.All.Select(one => (one.Id, one.Scrub.State))];
 
-    public IEnumerable<(SnapshotKey Key, uint Replica, bool IsDamaged)> Copies => [];
+    public IEnumerable<(SnapshotKey Key, uint Replica, bool IsDamaged)> Copies =>
+        daemon.Store.Copies.Select(copy => (copy.Key, copy.Record.Replica.Replica, copy.IsDamaged));
 
     private Host Host => daemon.Host;
 
@@ -85,6 +86,11 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
             return reason;
         }
 
+        if (!daemon.Store.TryRemoveAll(replica, sparesManual))
+        {
+            return "the replica has snapshots that have too few other copies";
+        }
+
         daemon.World.Trace?.Invoke($"  {replica} of {name.Volume[..4]} is deleted");
         daemon.World.Checks.ForEach(check => check.OnDeleting(replica));
         _ = replica.Disk.Replicas.Remove(replica);
@@ -144,7 +150,13 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
         await RequireAsync(disk, disk.Find(name) is null ? request.SizeBytes : 0);
         if (disk.Find(name) is null)
         {
-            disk.Replicas.Add(new ModelReplica(disk, request));
+            var made = new ModelReplica(disk, request);
+            if (request.CloneOf is { } source)
+            {
+                daemon.Store.Clone(source, made);
+            }
+
+            disk.Replicas.Add(made);
             daemon.Cluster.Stir();
         }
 

@@ -96,6 +96,7 @@ internal sealed class ModelWriter(ModelAttachment attachment, ulong epoch)
         }
 
         Truth.Write(block, stamp);
+        _daemon.World.Checks.ForEach(check => check.OnWritten(attachment));
         _daemon.World.Trace?.Invoke($"  {Volume.Name}[{block}] = {stamp}: {string.Join(", ", Stream)}");
         return true;
     }
@@ -248,6 +249,7 @@ internal sealed class ModelWriter(ModelAttachment attachment, ulong epoch)
         foreach (ModelReplica one in Stream)
         {
             (one.Position, one.Configuration, one.SizeBytes) = (Position, InForce.Number, InForce.SizeBytes);
+            _ = one.Epochs.Add(epoch);
         }
     }
 

@@ -1,8 +1,7 @@
 using Ublk.Common;
-using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 
-namespace Ublk.Node.Standbys;
+namespace Ublk.ControlPlane.Client;
 
 /// <summary>The cluster that a standby follows. Its errors say that they come from there.</summary>
 internal sealed class SourceCluster(string id, IAdminLink link, TimeProvider time) : IDisposable

@@ -1,0 +1,162 @@
+namespace Ublk.ControlSim;
+
+/// <summary>
+/// Knows the whole states that each volume went through: by its hosts' writes, and by the restores, fillings
+/// and rounds that have ended. No host, snapshot or reading may see anything else.
+/// </summary>
+internal sealed class ContentsCheck(World world) : Check
+{
+    private readonly Dictionary<string, List<(long AtMs, Contents Contents)>> _states = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, Contents> _cuts = new(StringComparer.Ordinal);
+    private readonly Dictionary<SnapshotKey, ModelImage> _snapshots = [];
+    private readonly HashSet<string> _unflushed = new(StringComparer.Ordinal);
+    private int _disturbances = world.Random.Next(8);
+
+    /// <summary>What the operators have sent to the volumes that they fill, by ID.</summary>
+    public Dictionary<string, Contents> Sent { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>The restores that have ended well.</summary>
+    public List<(long AtMs, string Title)> Restored { get; } = [];
+
+    public static string VolumeOf(string mark) => $"{SnapshotRules.Mark(mark).Volume}";
+
+    /// <summary>The last whole state of the volume with an ID.</summary>
+    public Contents Of(string volume) => _states[volume][^1].Contents;
+
+    public Contents At(string mark) => _cuts[mark];
+
+    /// <summary>Whether all these cuts show their volumes at one moment, and none before a given one.</summary>
+    public bool AreOfOneMoment(IReadOnlyList<string> marks, long sinceMs)
+    {
+        bool WasHeld(string mark, long atMs) => _states[VolumeOf(mark)] is var states && states.Index().Any(
+            one => one.Item.Contents == At(mark) && one.Item.AtMs <= atMs &&
+                (one.Index == states.Count - 1 || states[one.Index + 1].AtMs >= atMs));
+
+        return marks.SelectMany(mark => _states[VolumeOf(mark)]).Select(one => Math.Max(one.AtMs, sinceMs))
+            .Any(atMs => marks.All(mark => WasHeld(mark, atMs)));
+    }
+
+    public override void OnCut(ModelImage cut)
+    {
+        _cuts[cut.Mark] = cut.Contents;
+
+        // Hosts write too seldom to meet a cut by chance.
+        if (world.Random.OneIn(3) && _disturbances-- > 0)
+        {
+            world.Check<HealthCheck>().Use(cut.Disk.Host.Cluster);
+        }
+    }
+
+    public override void OnKept(ModelImage copy)
+    {
+        _ = _snapshots.TryAdd(copy.Kept!.Key, copy);
+        ModelImage first = _snapshots[copy.Kept.Key];
+        if ((first.Mark, first.Digest) != (copy.Mark, copy.Digest))
+        {
+            world.Fail("copies differ", $"{copy} differs from {first}");
+        }
+
+        if (!AreOfOneMoment([copy.Mark], sinceMs: 0))
+        {
+            world.Fail("mixture kept", $"{copy} is no state of its volume");
+        }
+    }
+
+    public override void OnWritten(ModelAttachment attachment)
+    {
+        if (!attachment.HasFrontend)
+        {
+            _ = _unflushed.Add(attachment.Id);
+            return;
+        }
+
+        Add(attachment.Id, Contents.Of(attachment.Daemon.Cluster.Truths[attachment.Id].Stamps));
+    }
+
+    public override void OnFlushed(ModelAttachment attachment) => _unflushed.Remove(attachment.Id);
+
+    public override void OnCommit(Cluster cluster, ClusterState before, ClusterCommand command)
+    {
+        foreach (VolumeRecord now in cluster.State.Volumes)
+        {
+            if (before.VolumeWithId(now.Id) is not { } old)
+            {
+                RestoreRecord? original = ((CreateVolume)command).Original;
+                _states[now.Id] = [(world.NowMs, original is null ? default : _snapshots[original.Source].Contents)];
+            }
+            else if (!ReferenceEquals(old, now))
+            {
+                Follow(cluster, old, now, command);
+                if (now is { Standing: VolumeStanding.Ready, Unavailability: null } || VolumeVerbs.IsUsed(now))
+                {
+                    RequireWhole(cluster, now);
+                }
+            }
+        }
+    }
+
+    private void Follow(Cluster cluster, VolumeRecord old, VolumeRecord now, ClusterCommand command)
+    {
+        switch (command)
+        {
+            case EndRestore { Problem: null }:
+                Complete(cluster, now, _snapshots[old.Restore!.Source].Contents);
+                Restored.Add((world.NowMs, old.Restore.Title));
+                break;
+            case EndFilling:
+                Complete(cluster, now, Sent[now.Id]);
+                break;
+            case EndRound:
+                Complete(cluster, now, At(now.Common!.OtherMark));
+                break;
+            case BeginRollback when VolumeVerbs.IsUsed(now):
+                world.Fail("rolled back in use", $"{now.Name} is rolled back under its host");
+                break;
+            case BeginRollback when old.IsComplete && now.Snapshot(now.Restore!.Undo ?? "") is { } undo &&
+                At(undo.Mark) != Of(now.Id):
+                world.Fail("undo outdated", $"{undo.Name} has {At(undo.Mark)}, and {now.Name} {Of(now.Id)}");
+                break;
+            case PromoteStandby when now.Restore is { Problem: null } restore &&
+                _snapshots[restore.Source].Contents != Of(now.Id):
+                world.Fail("wrong point", $"{restore.Title} is not the last point, {Of(now.Id)}");
+                break;
+            case AcceptLoss when now.Unavailability is null:
+                OnLoss(cluster, now);
+                break;
+        }
+    }
+
+    // The operator is warned of an unfinished resync. Beside an older release, no restore is remembered.
+    private void OnLoss(Cluster cluster, VolumeRecord volume)
+    {
+        ModelReplica best = CopyCheck.GroupOf(cluster, volume)
+            .MaxBy(one => (one.IsWhole, one.Position.Epoch, one.Position.Sequence))!;
+        var left = Contents.Of(best.Blocks);
+        if (best.IsWhole && !cluster.HasOlderNode && !_states[volume.Id].Exists(one => one.Contents == left))
+        {
+            world.Fail("mixture accepted", $"{volume.Name} goes on with {left}, which it never held");
+        }
+
+        Add(volume.Id, left);
+    }
+
+    private void Complete(Cluster cluster, VolumeRecord volume, Contents contents)
+    {
+        Add(volume.Id, contents);
+        RequireWhole(cluster, volume);
+        if (_unflushed.Contains(volume.Id))
+        {
+            world.Fail("not flushed", $"{volume.Name} is called complete before its writes are durable");
+        }
+    }
+
+    private void RequireWhole(Cluster cluster, VolumeRecord volume)
+    {
+        if (cluster.Truths[volume.Id] is { IsOpen: false, Stamps: var stamps } && Contents.Of(stamps) != Of(volume.Id))
+        {
+            world.Fail("wrong contents", $"{volume.Name} has {Contents.Of(stamps)}, not {Of(volume.Id)}");
+        }
+    }
+
+    private void Add(string volume, Contents contents) => _states[volume].Add((world.NowMs, contents));
+}

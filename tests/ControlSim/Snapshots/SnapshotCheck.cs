@@ -1,0 +1,271 @@
+using Ublk.ControlPlane.Control;
+using Ublk.Node.Snapshots.Storage;
+
+namespace Ublk.ControlSim;
+
+/// <summary>
+/// A confirmed snapshot loses copies only by a command, its own schedule, or a disk that others have filled.
+/// In the end it has all its copies, a deleted one has none, and every restore has ended.
+/// </summary>
+internal sealed class SnapshotCheck(World world) : Check
+{
+    // How long a node may take to learn of a loss elsewhere.
+    private const int NoticeMs = 4000;
+
+    private readonly Dictionary<SnapshotKey, Known> _known = [];
+    private readonly HashSet<ModelDisk> _filledByOwnWrites = [];
+    private readonly Dictionary<ModelDisk, long> _thereAtMs = [];
+
+    /// <summary>The names of the snapshots that an operator has tried to delete.</summary>
+    public HashSet<string> Unwanted { get; } = new(StringComparer.Ordinal);
+
+    public long LastFaultMs { get; private set; }
+
+    public static bool IsReadable(ModelImage copy) => copy is { IsSound: true, Disk.IsLost: false } &&
+        copy.Disk.Host.Cluster.State.Node(copy.Disk.Host.Id)?.Disk(copy.Disk.Name) is not null;
+
+    public bool IsCalmSince(long ms) => Math.Max(LastFaultMs, world.ConfusedUntilMs) < ms;
+
+    /// <summary>Takes note of what a command has told its operator.</summary>
+    public void Confirm(Step step, SnapshotView view)
+    {
+        (SnapshotKey key, Known known) = _known.Last(
+            one => (one.Value.Record.Name, one.Value.Record.Mark, one.Value.Record.TakenAt) == (view.Name, view.Mark, view.TakenAt));
+        known.IsConfirmed = true;
+        if (view.State == SnapshotState.Safe && known.CopiesMade < NeededBy(key, step.States))
+        {
+            world.Fail("called safe", $"{view.Name} is called safe with {known.CopiesMade} copies");
+        }
+    }
+
+    public override void OnFault(Cluster cluster)
+    {
+        LastFaultMs = world.NowMs;
+        _filledByOwnWrites.Clear();
+        foreach (ModelDisk disk in cluster.Hosts.SelectMany(host => host.Disks).Where(one => !one.IsLost))
+        {
+            _thereAtMs[disk] = world.NowMs;
+        }
+    }
+
+    public override void OnKept(ModelImage copy)
+    {
+        SnapshotKey key = copy.Kept!.Key;
+        _ = _known.TryAdd(key, new Known { Record = copy.Kept.Record.ToSnapshot(key.Snapshot, []) });
+        _known[key].CopiesMade++;
+    }
+
+    // Space that a fault takes after the writes were admitted is not their doing. An older node admits all.
+    public override void OnWritten(ModelAttachment attachment)
+    {
+        foreach (ModelDisk disk in attachment.Writer!.Stream.Select(one => one.Disk).Where(one => one.Images.Count > 0))
+        {
+            ModelStore store = disk.Host.Daemon!.Store;
+            if (attachment.HasFrontend)
+            {
+                _ = _filledByOwnWrites.Remove(disk);
+            }
+            else if (IsCalmSince(attachment.Served.SinceMs) && disk.Host.Level >= ClusterRules.SafeguardsLevel &&
+                !store.Pressed.Contains(disk) && store.QuotaOf(disk).IsDiskFull)
+            {
+                _ = _filledByOwnWrites.Add(disk);
+            }
+        }
+    }
+
+    public override void OnDropped(ModelImage copy, SpaceUse? rank)
+    {
+        (Cluster cluster, SnapshotKey key) = (copy.Disk.Host.Cluster, copy.Kept!.Key);
+        Known known = _known[key];
+        if (known is not { IsConfirmed: true, IsDeleted: false } || Unwanted.Contains(known.Record.Name) ||
+            cluster.State.VolumeWithId(key.Volume) is not { Standing: VolumeStanding.Ready })
+        {
+            return;
+        }
+
+        if (rank is null)
+        {
+            int left = cluster.CopiesOf(key).Count(one => !one.Disk.IsLost || IsNews(_thereAtMs.GetValueOrDefault(one.Disk)));
+            if (copy.IsSound && left + known.DropsMs.Count(IsNews) < NeededBy(key, cluster.States.TakeLast(4)))
+            {
+                world.Fail("snapshot's copy given up", $"{copy} was deleted, which leaves {left}");
+            }
+
+            return;
+        }
+
+        known.DropsMs.Add(world.NowMs);
+        if (_filledByOwnWrites.Contains(copy.Disk) && !known.Record.IsPoint())
+        {
+            world.Fail("snapshot pushed out", $"{copy} was dropped for the daemon's own writes");
+        }
+
+        if (rank == SpaceUse.Surplus && ++known.SurplusDrops == known.CopiesMade)
+        {
+            world.Fail("all copies surplus", $"{copy} was the last, and each has counted on the others");
+        }
+    }
+
+    public override void OnCommit(Cluster cluster, ClusterState before, ClusterCommand command)
+    {
+        switch (command)
+        {
+            case RecordSnapshots record:
+                foreach (NewSnapshot one in record.Snapshots)
+                {
+                    OnRecorded(cluster.State, new(one.Volume, one.Snapshot.Id));
+                }
+
+                break;
+            case DeleteSnapshot { Snapshot: var key } when before.Snapshot(key) is { } snapshot:
+                _known[key].IsDeleted = true;
+                if (!MayDelete(cluster, key, snapshot))
+                {
+                    world.Fail("snapshot deleted", $"{snapshot.Name} was deleted unasked, or while in use");
+                }
+
+                break;
+            case ReportCopies report when report.Gone.SelectMany(id => cluster.CopiesOf(new(report.Owner, id)))
+                .FirstOrDefault(one => one.Replica.Name.Replica == report.Place.Replica && one.Disk.IsPulled)
+                is { } copy:
+                world.Fail("copy forgotten", $"{copy} is reported as gone");
+                break;
+        }
+    }
+
+    public override IEnumerable<Failure> Unsettled(Cluster cluster)
+    {
+        foreach ((SnapshotKey key, Known known) in _known)
+        {
+            if (cluster.State.VolumeWithId(key.Volume) is { Standing: VolumeStanding.Ready } volume &&
+                WorkLeft(cluster, volume, key) is { } what)
+            {
+                yield return new Failure(what, $"{volume.Name}@{known.Record.Name}");
+            }
+        }
+
+        foreach (VolumeRecord volume in cluster.State.Volumes.Where(
+            one => one is { Standing: VolumeStanding.Ready, Restore.Problem: null }))
+        {
+            yield return new Failure("restore never ends", $"volume {volume.Name}");
+        }
+    }
+
+    // A restore waits for what is lost until an operator ends it.
+    public override Task RemedyAsync(Step step) => Task.WhenAll(
+        from volume in step.State.Volumes
+        where volume.Restore is { Problem: null } restore && (ProgressCheck.IsBeyondHelp(step.Cluster, volume) ||
+            !step.Cluster.CopiesOf(restore.Source).Any(IsReadable))
+        from job in step.State.Jobs
+        where job.Steps.Any(one => one.Volume == volume.Id)
+        select step.CallAsync(ClusterApi.CancelJob.For(job.Id)));
+
+    public override async Task FinishAsync(Step step)
+    {
+        foreach (SnapshotView view in _known.Count == 0 ? [] : (await step.CallAsync(SnapshotApi.Snapshots)).Snapshots)
+        {
+            if (view.State == SnapshotState.Safe && step.State.Volume(view.Volume) is { Standing: VolumeStanding.Ready } volume &&
+                volume.Snapshots.FirstOrDefault(one => one.TakenAt == view.TakenAt) is { } snapshot &&
+                new SnapshotKey(volume.Id, snapshot.Id) is var key && !_known[key].DropsMs.Exists(IsNews) &&
+                step.Cluster.CopiesOf(key).Count(one => !one.Disk.IsLost) < NeededBy(key, step.States))
+            {
+                world.Fail("listed as safe", $"{view.Volume}@{view.Name} has too few copies");
+            }
+        }
+    }
+
+    private bool IsNews(long ms) => world.NowMs - ms < NoticeMs || world.NowMs < world.ConfusedUntilMs;
+
+    private int NeededBy(SnapshotKey key, IEnumerable<ClusterState> states) => Math.Min(
+        _known[key].Record.WantedCopies ?? int.MaxValue,
+        states.Min(state => state.VolumeWithId(key.Volume)?.WholeGroup.WriteQuorum) ?? 0);
+
+    // Nobody asks a replica that has left before it told of its copy, so that is adopted.
+    private void OnRecorded(ClusterState state, SnapshotKey key)
+    {
+        if (state.Snapshot(key) is not { } record)
+        {
+            return;
+        }
+
+        Known known = _known[key];
+        if (known.IsDeleted && state.VolumeWithId(key.Volume)!.Replicas.Select(CopyPlace.Of).Any(record.Copies.Contains))
+        {
+            world.Fail("snapshot returns", $"{record.Name} is recorded again after its deletion");
+        }
+
+        (known.Record, known.IsConfirmed, known.IsDeleted) = (record, true, false);
+    }
+
+    private bool MayDelete(Cluster cluster, SnapshotKey key, SnapshotRecord snapshot)
+    {
+        if (cluster.State.Volumes.Any(
+            one => one is { Standing: VolumeStanding.Ready, Restore.Problem: null } && one.Restore.Source == key))
+        {
+            return false;
+        }
+
+        if (Unwanted.Contains(snapshot.Name) || snapshot.IsPoint())
+        {
+            return true;
+        }
+
+        if (ScheduledSnapshot.Among([snapshot]).FirstOrDefault() is { } scheduled)
+        {
+            _ = world.Reached.Add("a scheduled snapshot expires");
+            return scheduled.Rules.All(rule => HasReleased(cluster, key.Volume, rule, scheduled));
+        }
+
+        return snapshot.Name.StartsWith("undo-", StringComparison.Ordinal) &&
+            !cluster.States.Exists(state => state.VolumeWithId(key.Volume)?.Restore?.Undo == snapshot.Name);
+    }
+
+    // A rule keeps the first snapshot of each period, until it has those of enough later periods.
+    private bool HasReleased(Cluster cluster, string volume, RetentionRule rule, ScheduledSnapshot snapshot)
+    {
+        int count = cluster.States.SelectMany(state => state.VolumeWithId(volume)?.RetentionRules(state) ?? [])
+            .Where(rule.Is).Min(one => one.Count);
+        IEnumerable<ScheduledSnapshot> taken = ScheduledSnapshot.Among(
+            _known.Where(one => one.Key.Volume == volume).Select(one => one.Value.Record));
+        return !taken.Where(one => one.Rules is [] || one.Rules.Any(rule.Is)).OrderBy(one => one.At)
+            .DistinctBy(one => rule.Period.StartOf(one.At)).TakeLast(count).Any(one => one.Name == snapshot.Name);
+    }
+
+    private string? WorkLeft(Cluster cluster, VolumeRecord volume, SnapshotKey key)
+    {
+        ModelReplica[] group = [.. CopyCheck.GroupOf(cluster, volume).Where(one => !one.Disk.IsLost)];
+        ModelImage[] copies = [.. cluster.CopiesOf(key).Where(one => group.Contains(one.Replica))];
+        if (cluster.State.Snapshot(key) is not { } record)
+        {
+            return copies is [] ? null : "copy stays without a record";
+        }
+
+        bool IsListed(ModelReplica replica) => record.Copies.Any(place => place.Replica == replica.Name.Replica);
+        if (group.Any(replica => IsListed(replica) != copies.Any(one => one.Replica == replica)))
+        {
+            return "copies are listed wrongly";
+        }
+
+        bool isShort = cluster.SnapshotRoom.Bytes is null && cluster.CopiesOf(key).Any(IsReadable) &&
+            (_known[key].Record.WantedCopies is null || group.Length == volume.Replicas.Count) &&
+            copies.Length < Math.Min(record.WantedCopies ?? int.MaxValue, group.Length);
+        return isShort && group.All(one => one.IsWhole) ? "snapshot is never copied" : null;
+    }
+
+    private sealed class Known
+    {
+        public required SnapshotRecord Record { get; set; }
+
+        /// <summary>Whether the metadata or a command's reply has shown it.</summary>
+        public bool IsConfirmed { get; set; }
+
+        public bool IsDeleted { get; set; }
+
+        public int CopiesMade { get; set; }
+
+        public int SurplusDrops { get; set; }
+
+        /// <summary>When copies gave way for lack of space.</summary>
+        public List<long> DropsMs { get; } = [];
+    }
+}

@@ -1,0 +1,178 @@
+using Ublk.Node.Snapshots.Storage;
+
+namespace Ublk.ControlSim;
+
+/// <summary>The commands that keep, read and restore the contents of volumes.</summary>
+internal static class SnapshotVerbs
+{
+    public static Verb[] All { get; } =
+    [
+        new("attach and write", 2, WriteAsync),
+        new("rollback", 5, RollBackAsync),
+        new("snapshot", 4, step => TakeAsync(step, [step.Name])),
+        new("snapshot of a group", 2, step => TakeAsync(step, [.. step.State.Volumes.Select(one => one.Name)])),
+        new("snapshot delete", 2, DeleteAsync),
+        new("read", 1, ReadAsync),
+        new("clone", 2, CloneAsync),
+        new("import", 1, FillAsync),
+    ];
+
+    /// <summary>Gives the volumes a snapshot, and one of them later writes.</summary>
+    public static async Task PrepareAsync(Step step)
+    {
+        if (step.Random.OneIn(6))
+        {
+            step.Cluster.SnapshotRoom = new SnapshotRoom(0, step.Random.Next(8, 20) * Block.Bytes);
+        }
+
+        await TakeAsync(step, [.. step.State.Volumes.Select(one => one.Name)]);
+        await WriteAsync(step);
+    }
+
+    /// <summary>Writes and discards some blocks, and leaves the volume as attached as it was.</summary>
+    public static async Task WriteAsync(Step step)
+    {
+        _ = step.Prefer(one => one.Role == SiteRole.Primary);
+        if (!VolumeVerbs.IsUsed(step.Volume))
+        {
+            await VolumeVerbs.AttachAsync(step, step.Name, takesOver: false);
+        }
+
+        ModelAttachment device = step.Random.Pick(step.Cluster.Daemons.SelectMany(one => one.Volumes.All)
+            .Where(one => one.Id == step.Volume.Id && one is { HasFrontend: true, IsServed: true }));
+        Task writes = Task.WhenAll(Enumerable.Range(0, 3).Select(
+            _ => device.WriteAsync(step.Random.Next(4), step.Random.OneIn(5) ? 0 : step.World.NextStamp())));
+        await await Task.WhenAny(writes, step.World.Time.DelayAsync(1000));
+        if (!VolumeVerbs.IsUsed(step.Volume))
+        {
+            await DetachAsync(step, [step.Name]);
+        }
+    }
+
+    /// <summary>Mostly detaches the volumes, as the manual asks before some commands.</summary>
+    public static Task DetachAsync(Step step, IEnumerable<string> volumes) => Task.WhenAll(volumes
+        .Where(name => !step.Random.OneIn(8) && step.State.Volume(name) is { Attachment.IsTemporary: false })
+        .Select(name => step.CallAsync(VolumeApi.DetachVolume.For(name), new())));
+
+    private static SnapshotRecord AnySnapshot(Step step)
+    {
+        step.Volume = step.Random.Pick(step.State.Volumes.Where(one => one.Snapshots.Any()));
+        return step.Random.OneIn(3) ? step.Volume.Snapshots.Last() : step.Random.Pick(step.Volume.Snapshots);
+    }
+
+    private static async Task TakeAsync(Step step, string[] volumes)
+    {
+        long beganMs = step.World.NowMs;
+        IReadOnlyList<SnapshotView> taken = await step.CallAsync(SnapshotApi.CreateSnapshot, new()
+        {
+            Volumes = volumes, Name = $"s{step.Random.Next(1000)}", Local = true,
+            Copies = step.Random.OneIn(6) ? step.Random.Next(1, 3) : null,
+        });
+        RequirePresent(step, [.. taken.Select(one => one.Mark)], beganMs);
+        foreach (SnapshotView view in taken)
+        {
+            step.World.Check<SnapshotCheck>().Confirm(step, view);
+        }
+    }
+
+    private static void RequirePresent(Step step, string[] marks, long beganMs)
+    {
+        if (!step.World.Check<ContentsCheck>().AreOfOneMoment(marks, beganMs))
+        {
+            step.World.Fail("cut of no moment", "the volumes did not hold that together during the command");
+        }
+    }
+
+    private static Task DeleteAsync(Step step)
+    {
+        string name = AnySnapshot(step).Name;
+        int Count(VolumeRecord volume) => volume.Snapshots.Count(one => one.Name == name);
+        _ = step.World.Check<SnapshotCheck>().Unwanted.Add(name);
+        return step.ChangeAsync(
+            SnapshotApi.DeleteSnapshot.For(step.Name, name), Nothing.Value, now => Count(now) < Count(step.Volume));
+    }
+
+    private static async Task ReadAsync(Step step)
+    {
+        long beganMs = step.World.NowMs;
+        string? name = step.Random.OneIn(2) ? AnySnapshot(step).Name : null;
+        ReadingView reading = await step.CallAsync(
+            DataApi.OpenReading, new() { Volume = step.Name, Snapshot = name, Local = name is null });
+        RequirePresent(step, [reading.Mark], name is null ? beganMs : 0);
+        await step.World.Time.DelayAsync(step.Random.Next(4000));
+        _ = await step.CallAsync(DataApi.RenewReading.For(reading.Id));
+        byte[] bytes = await step.CallAsync(DataApi.ReadBytes.For(reading.Id, 0, reading.SizeBytes));
+        if (Contents.Of(BlockBytes.Decode(bytes)) != step.World.Check<ContentsCheck>().At(reading.Mark))
+        {
+            step.World.Fail("wrong bytes read", $"a reading of {step.Name} does not have the bytes of its mark");
+        }
+
+        _ = await step.CallAsync(DataApi.CloseReading.For(reading.Id));
+    }
+
+    private static async Task RollBackAsync(Step step)
+    {
+        string name = AnySnapshot(step).Name;
+        string[] volumes = [.. step.State.Volumes
+            .Where(one => one.Id == step.Volume.Id || (one.Snapshot(name) is not null && step.Random.OneIn(3)))
+            .Select(one => one.Name)];
+        await DetachAsync(step, volumes);
+        DataFaults.MayCrowd(step);
+        (int first, long beganMs) = (step.Cluster.States.Count - 1, step.World.NowMs);
+        IEnumerable<VolumeRecord> Records() =>
+            step.Cluster.States.Skip(first).SelectMany(state => state.Volumes).Where(one => volumes.Contains(one.Name));
+
+        try
+        {
+            await step.AwaitAsync(await step.CallAsync(
+                SnapshotApi.RollBack, new([.. volumes.Select(volume => $"{volume}@{name}")])
+                {
+                    SkipsUndo = step.Random.OneIn(3), IsFull = step.Random.OneIn(8) ? true : null,
+                }));
+        }
+        catch (CommandException refusal) when (refusal.Message.Contains("was attached after") &&
+            step.World.Check<SnapshotCheck>().IsCalmSince(1) &&
+            !Records().Any(one => VolumeVerbs.IsUsed(one) || !one.IsComplete))
+        {
+            step.World.Fail("reader taken for a user", refusal.Message);
+        }
+
+        if (!step.World.Check<ContentsCheck>().Restored.Exists(
+            one => one.AtMs >= beganMs && one.Title.EndsWith($"@{name}", StringComparison.Ordinal)))
+        {
+            step.World.Fail("not rolled back", $"the rollback of {step.Name} to {name} claims success");
+        }
+    }
+
+    private static Task CloneAsync(Step step)
+    {
+        SnapshotRecord source = AnySnapshot(step);
+        DataFaults.MayCrowd(step);
+        return step.CallAsync(VolumeApi.CreateVolume, new()
+        {
+            Name = VolumeVerbs.FreeName(step), From = $"{step.Name}@{source.Name}", SizeBytes = source.SizeBytes,
+            Replicas = step.Random.Next(1, 4),
+        });
+    }
+
+    private static async Task FillAsync(Step step)
+    {
+        Block[] blocks = [.. Enumerable.Range(0, 3).Select(_ => new Block(step.World.NextStamp()))];
+        DataFaults.MayCrowd(step);
+        VolumeView volume = await step.CallAsync(
+            VolumeApi.CreateVolume,
+            new() { Name = VolumeVerbs.FreeName(step), SizeBytes = 4 * Block.Bytes, Filling = "an image" });
+        step.World.Check<ContentsCheck>().Sent[volume.Id] = Contents.Of(blocks);
+        try
+        {
+            _ = await step.CallAsync(DataApi.BeginFill.For(volume.Name), new(volume.Id));
+            _ = await step.CallAsync(DataApi.FillBytes.For(volume.Name, volume.Id, 0), BlockBytes.Encode(blocks));
+            _ = await step.CallAsync(DataApi.EndFill.For(volume.Name, volume.Id));
+        }
+        catch (CommandException)
+        {
+            _ = await step.CallAsync(DataApi.AbandonFill.For(volume.Name, volume.Id));
+            throw;
+        }
+    }
+}
