@@ -5,7 +5,7 @@
 # Set before: qublk (the program), cluster (an empty directory), nodes (how many); optionally cluster_limit
 # (seconds in which a daemon must answer, default 30).
 
-cluster_names=(none alpha beta gamma delta epsilon)
+cluster_names=(none alpha beta gamma delta epsilon zeta eta theta)
 
 # Whether nodes can be kept apart by namespaces.
 cluster_is_apart() { [[ $EUID == 0 && -z ${QUBLK_NO_NETNS:-} ]] && ip netns list >/dev/null 2>&1; }
