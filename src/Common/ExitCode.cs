@@ -62,6 +62,10 @@ internal sealed class CommandException(ExitCode code, string problem, string? ad
     /// <summary>One of <see cref="Reasons"/>; null if the exit code says all that is known.</summary>
     public string? Reason { get; init; }
 
+    /// <summary>The same error with further advice, after any that it has.</summary>
+    public CommandException WithAdvice(string more) =>
+        new(Code, Problem, Advice is null ? more : $"{Advice}; {more}") { Reason = Reason };
+
     /// <summary>
     /// Rebuilds an error from its whole message and the advice at the end of that message. If the message
     /// does not end with the advice, all of it is the problem.

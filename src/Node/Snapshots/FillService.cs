@@ -244,10 +244,7 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
             // Writes overtake each other, so any of them may be the one whose answer the user sees.
             if (_failure is CommandException cause)
             {
-                throw new CommandException(cause.Code, cause.Message, $"create volume {volume.Name} anew")
-                {
-                    Reason = cause.Reason,
-                };
+                throw cause.WithAdvice($"create volume {volume.Name} anew");
             }
 
             if (_failure is not null)

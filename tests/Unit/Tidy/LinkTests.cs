@@ -10,12 +10,19 @@ public sealed partial class LinkTests
     private const string Folder = "(?:get-started|operate|protect-data|integrate|reference|internals)/";
 
     [Fact]
-    public void EveryLinkLeadsToAFileAndItsHeading() => AssertNone(
-        from page in Repository.Files
-        where Path.GetExtension(page) == ".md"
-        from target in TargetsOf(page)
-        where !Exists(target)
-        select $"{page} links to {target}, which does not exist");
+    public void EveryLinkLeadsToAFileAndItsHeading()
+    {
+        (string Page, string Target)[] links =
+        [
+            .. from page in Repository.Files
+               where Path.GetExtension(page) == ".md"
+               from target in TargetsOf(page)
+               select (page, target),
+        ];
+        Assert.NotEmpty(links);
+        AssertNone(links.Where(link => !Exists(link.Target))
+            .Select(link => $"{link.Page} links to {link.Target}, which does not exist"));
+    }
 
     [Fact]
     public void EveryPageThatAFileNamesExists() => AssertNone(

@@ -111,7 +111,8 @@ internal sealed class StatusPageService
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is { } code)
         {
-            return LossAnswer.Without(code, failure.Message);
+            var error = CommandException.FromMessage(code, failure.Message, advice: null);
+            return LossAnswer.Without(code, error.Problem, error.Advice);
         }
     }
 

@@ -39,7 +39,7 @@ internal sealed record CopyRecord
     /// <summary>All volumes that were cut at the same moment; null for a single volume.</summary>
     public IReadOnlyList<string>? Group { get; init; }
 
-    /// <summary>The ID that all copies share; null in a file of d390aba, whose name is the ID.</summary>
+    /// <summary>The ID that all copies share; null in a file of release 0.2, whose name is the ID.</summary>
     public string? Snapshot { get; init; }
 
     /// <inheritdoc cref="SnapshotRecord.Digest"/>
