@@ -139,7 +139,8 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         PruneRequest request, IReadOnlyList<string> all, HashSet<string> spared, ChunkIndex stock,
         CancellationToken ended)
     {
-        if (request.Volume is { } volume && !all.Any(name => BackupNames.VolumeOf(name) == volume))
+        if (request is { Volume: { } volume, Owner: null } &&
+            !all.Any(name => BackupNames.VolumeOf(name) == volume))
         {
             throw BackupNames.Missing(volume, repository.Address);
         }
@@ -158,14 +159,19 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
             return left;
         }
 
+        // A schedule knows its backups by the volume's ID, so also those from before a rename.
+        string? only = request.Owner is null ? request.Volume : null;
         List<Candidate> judged = [];
-        foreach (string name in left.Where(name => !spared.Contains(name) &&
-            (request.Volume is null || BackupNames.VolumeOf(name) == request.Volume)))
+        foreach (string name in left.Where(
+            name => !spared.Contains(name) && (only is null || BackupNames.VolumeOf(name) == only)))
         {
             Manifest manifest = await ReadAsync(name, all, ended);
             if (request.Owner is null || request.Owner.Governs(manifest.Source.Owner))
             {
-                judged.Add(new Candidate(name, manifest.Mark.Volume, stock.ProblemOf(manifest) is null));
+                judged.Add(new Candidate(name, manifest.Mark.Volume, stock.ProblemOf(manifest) is null)
+                {
+                    CountedAs = request.Volume,
+                });
             }
         }
 

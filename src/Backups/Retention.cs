@@ -5,7 +5,11 @@ namespace Ublk.Backups;
 
 /// <summary>A backup that may expire.</summary>
 /// <param name="IsWhole">Whether nothing is known against it.</param>
-internal readonly record struct Candidate(string Name, VolumeId Volume, bool IsWhole);
+internal readonly record struct Candidate(string Name, VolumeId Volume, bool IsWhole)
+{
+    /// <summary>The volume's present name, if the backup is to be counted under that.</summary>
+    public string? CountedAs { get; init; }
+}
 
 /// <summary>
 /// Which backups of a volume stay: the newest ones, and the newest of each of the last hours, days, ISO
@@ -21,8 +25,8 @@ internal sealed record Retention(
     /// </summary>
     public HashSet<string> Kept(IReadOnlyList<Candidate> backups, DateTimeOffset now) => new(
         backups.Where(one => !BackupNames.IsAhead(one.Name, now))
-            .OrderByDescending(one => one.Name, StringComparer.Ordinal)
-            .GroupBy(one => (BackupNames.VolumeOf(one.Name), one.Volume))
+            .OrderByDescending(one => BackupNames.TimeOf(one.Name))
+            .GroupBy(one => (one.CountedAs ?? BackupNames.VolumeOf(one.Name), one.Volume))
             .SelectMany(volume => Among([.. volume.Select(one => one.Name)])
                 .Concat(Among([.. volume.Where(one => one.IsWhole).Select(one => one.Name)])))
             .Concat(backups.Select(one => one.Name).Where(name => BackupNames.IsAhead(name, now))),

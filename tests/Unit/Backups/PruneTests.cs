@@ -60,6 +60,25 @@ public sealed class PruneTests
     }
 
     [Fact]
+    public async Task AScheduleCountsItsBackupsFromBeforeARename()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        var volume = new ChangingVolume(Mebibyte);
+        var owner = new BackupOwner("7/", ["last"]);
+        await repository.RunAsync(volume, "web");
+        RunReport oldest = await repository.RunAsync(volume.Write(0, 512, seed: 1), "web", owner: owner);
+        await repository.RunAsync(volume.Write(512, 512, seed: 2), "web", owner: owner);
+        await repository.RunAsync(volume.Write(0, 512, seed: 3), "db", owner: owner);
+        await repository.RunAsync(
+            new ChangingVolume(Mebibyte) { Id = 8, History = 2 }, "web", owner: new("8/", ["last"]));
+
+        (await repository.AskAsync("prune", "db", "--keep-last", "1", "--yes")).Is(0, "deleted 0 of 5");
+        (await repository.AskAsync("prune", "db", "--keep-last", "2", "--yes", "--schedule", $"{owner}"))
+            .Is(0, $"deleted {oldest.Backup}", "deleted 1 of 5");
+        await repository.HoldsAsync("db", volume.Bytes);
+    }
+
+    [Fact]
     public async Task AProtectedBackupIsNeitherDeletedNorCounted()
     {
         using TestRepository repository = await TestRepository.MakeAsync();

@@ -76,14 +76,14 @@ internal sealed class TestRepository : IDisposable
 
     public async Task<RunReport> RunAsync(
         ChangingVolume volume, string name = "db", bool readsAll = false, TimeProvider? time = null,
-        bool rewrites = false, CancellationToken ended = default)
+        bool rewrites = false, BackupOwner? owner = null, CancellationToken ended = default)
     {
         using BackupRepository repository = await BackupRepository.OpenAsync(new DirectoryStore(Root), ended);
         repository.UnlockWriting(_isEncrypted ? PathOf("naming.key") : null);
         var attendance = new Attendance(time ?? TimeProvider.System, TimeSpan.Zero);
         await using RepositoryLock held =
             await RepositoryLock.TakeAsync(repository.Store, LockKind.Run, attendance, ended);
-        var source = new BackupSource(name, Next);
+        var source = new BackupSource(name, Next) { Owner = owner };
         Next = Next.AddDays(1);
         return await new BackupRun(repository, held, attendance) { Rewrites = rewrites }
             .RunAsync(volume, source, readsAll, ended);
