@@ -31,4 +31,8 @@ internal static partial class FindingCode
     /// The events say why. Run <c>qublk snapshot delete VOLUME@NAME</c> to remove each from the list.
     /// </remarks>
     public const string SnapshotsLost = "snapshots-lost";
+
+    /// <summary>A disk with snapshots of this volume has no space for another, of any volume.</summary>
+    /// <remarks>Delete large snapshots, free space there, or raise <c>serve --snapshot-room</c>.</remarks>
+    public const string SnapshotSpaceUsedUp = "snapshot-space-used-up";
 }

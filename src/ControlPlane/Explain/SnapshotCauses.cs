@@ -8,7 +8,7 @@ namespace Ublk.ControlPlane.Explain;
 internal static class SnapshotCauses
 {
     /// <summary>The causes, most severe first.</summary>
-    public static IReadOnlyList<Cause> All { get; } = [Restore, Damaged, Lost, AtRisk];
+    public static IReadOnlyList<Cause> All { get; } = [Restore, Damaged, Lost, AtRisk, SpaceUsedUp];
 
     private static IEnumerable<Finding> Restore(VolumeSituation s)
     {
@@ -80,6 +80,15 @@ internal static class SnapshotCauses
                 OperatorCommand.ListSnapshots(s.Volume));
         }
     }
+
+    private static IEnumerable<Finding> SpaceUsedUp(VolumeSituation s) =>
+        from replica in s.Replicas
+        let bytes = replica.Facts?.CrowdingSnapshotBytes ?? 0
+        where bytes > 0 && replica.Disk is not null && SummaryOf(s) is not null
+        select Findings.Of(FindingCode.SnapshotSpaceUsedUp, Severity.Warning,
+            $"{replica.Disk!.Title()} has no space for another snapshot of any volume, and those of volume " +
+            $"{s.Volume} take {Sizes.Format(bytes)} there. Delete some, or raise 'serve --snapshot-room'.",
+            OperatorCommand.ListSnapshots(s.Volume));
 
     private static SnapshotSummary? SummaryOf(VolumeSituation s) =>
         s.Phase is VolumePhase.Creating or VolumePhase.Deleting ? null : s.Facts.View.Snapshots;

@@ -55,6 +55,9 @@ internal sealed record ReplicaFacts
 
     /// <summary>Bytes allocated to its image on disk; null if unknown.</summary>
     public long? AllocatedBytes { get; init; }
+
+    /// <summary>What its snapshots take, if its disk has no space for another; otherwise null.</summary>
+    public long? CrowdingSnapshotBytes { get; init; }
 }
 
 /// <summary>

@@ -340,6 +340,9 @@ internal sealed class ObservedCluster
             IsVoided = status?.IsVoided ?? false,
             Configuration = status?.Configuration ?? 0,
             AllocatedBytes = status?.AllocatedBytes,
+            CrowdingSnapshotBytes = status is { IsOpen: true } &&
+                ReportOf(replica.Node)?.ScheduleSpaceBytes?.GetValueOrDefault(replica.Disk) == 0
+                ? status.SnapshotBytes : null,
             CountsWhereWhole = PlaceOf(volume, replica)?.CountsWhereWhole ?? false,
         };
     }

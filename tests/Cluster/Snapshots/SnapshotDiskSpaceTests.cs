@@ -3,6 +3,8 @@ using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Findings;
+using Ublk.Tests.Cluster.Safeguards;
 using Xunit;
 using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
 
@@ -80,6 +82,8 @@ public sealed class SnapshotDiskSpaceTests
                 .IsRefusedAsync(ExitCode.Failure, "no space for snapshot db@two", "--snapshot-room");
             Assert.Equal(1, node.SnapshotCount());
 
+            // A cut that is only read may exceed the share, but not use the reserve.
+            await cluster.Disks[0].LeaveAsync(28 * Mebibyte);
             await using SnapshotReading cut = await client.OpenAsync(new() { Volume = "db", Local = true });
             _ = await node.FillAsync("db", 16, seed: 2);
             _ = await Assert.ThrowsAsync<IOException>(cut.BytesAsync);
@@ -94,6 +98,23 @@ public sealed class SnapshotDiskSpaceTests
             await node.TakeAsync(s_one with { Name = "two" }).IsRefusedAsync(ExitCode.Busy, "has no space");
         });
     }
+
+    [Fact]
+    public Task AnOutgrownSnapshotIsNamedAndStopsNoBackup() => Trials.OnDisksAsync(1, "xfs", async cluster =>
+    {
+        TestNode node = cluster.Alpha;
+        using AdminClient client = node.Client();
+        byte[] bytes = await node.ServeFullAsync("web", 4);
+        _ = await node.ServeFullAsync("db", 16);
+        _ = await node.TakeAsync(s_one);
+        _ = await node.FillAsync("db", 16, seed: 2);
+        _ = await node.TellsAsync("db", "snapshot-space-used-up");
+        await node.TakeAsync(Of("web")).IsRefusedAsync(ExitCode.Busy, "and db@one takes");
+
+        await using SnapshotReading cut = await client.OpenAsync(new() { Volume = "web", Local = true });
+        _ = await node.FillAsync("web", 4, seed: 3);
+        AreSame(bytes, await cut.BytesAsync());
+    }, snapshotShare: "8M");
 
     // Only a frozen filesystem can be thawed.
     private static async Task TheShippedHookFreezesAsync(string mount)

@@ -72,6 +72,9 @@ internal static class ClusterScenarios
         new("restore-failed", "detached", Restoring("snapshot db@monday is damaged")),
         new("snapshots-few", "healthy",
             Healthy.View(view => view with { Snapshots = new(5, AtRisk: 2, Lost: 1, default, 0) })),
+        new("snapshot-space-used-up", "healthy",
+            Healthy.View(view => view with { Snapshots = new(1, AtRisk: 0, Lost: 0, default, Gibibyte) })
+                .Said(2, replica => replica with { CrowdingSnapshotBytes = Gibibyte })),
         new("snapshots-damaged", "healthy", Healthy.View(
             view => view with { Snapshots = new(5, AtRisk: 1, Lost: 0, default, 0) { Damaged = 1 } })),
         new("schedule-overdue", "healthy",

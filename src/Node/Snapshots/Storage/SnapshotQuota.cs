@@ -61,7 +61,13 @@ internal sealed record SnapshotQuota(
     /// <summary>Whether the volumes' writes need the room.</summary>
     public bool IsDiskFull => FreeBytes < ReserveBytes;
 
-    /// <summary>What cuts may still take. Scheduled snapshots do not count, because they give way.</summary>
+    /// <summary>Names a user as VOLUME@NAME by its ID; null if it is no snapshot.</summary>
+    public Func<string, string?>? TitleOf { get; init; }
+
+    /// <summary>What a cut that is only read may take: no snapshot must keep a backup from it.</summary>
+    public long TemporaryBytes => Math.Max(0, FreeBytes - ReserveBytes);
+
+    /// <summary>What a snapshot may take. Scheduled snapshots do not count, because they give way.</summary>
     public long AvailableBytes => Math.Max(0, Math.Min(
         FreeBytes - ReserveBytes,
         LimitBytes - Users.Where(user => user.Use != SpaceUse.Scheduled)
@@ -84,7 +90,7 @@ internal sealed record SnapshotQuota(
         Math.Min(LimitBytes, FreeBytes - ReserveBytes + Users.Sum(user => user.Bytes + user.SavingBytes)) -
         Users.Where(user => user.Use > SpaceUse.ScheduledAndRead).Sum(user => user.Bytes));
 
-    /// <summary>Why cuts may take nothing, and what helps; null if they may.</summary>
+    /// <summary>Why snapshots may take nothing, and what helps; null if they may.</summary>
     public string? Shortage
     {
         get
@@ -100,7 +106,11 @@ internal sealed record SnapshotQuota(
                     $"{Sizes.Format(ReserveBytes)} are kept for the volumes' writes; free some space there";
             }
 
-            return $"its snapshots may take only {Sizes.Format(LimitBytes)}; delete some, or raise " +
+            SpaceUser largest = Users.Where(user => user.Use > SpaceUse.Cut)
+                .OrderByDescending(user => user.Bytes).FirstOrDefault();
+            string blame = largest.Bytes > 0 && TitleOf?.Invoke(largest.Id) is { } title
+                ? $", and {title} takes {Sizes.Format(largest.Bytes)}" : "";
+            return $"its snapshots may take only {Sizes.Format(LimitBytes)}{blame}; delete some, or raise " +
                 "'serve --snapshot-room'";
         }
     }

@@ -48,13 +48,14 @@ internal sealed partial class SnapshotStore
             $"node {NodeName} cannot use its replica of volume {request.Volume}: {disk.Health.Problem}");
         _folders.RequireRead(replica.Image);
         files.MakeFolder();
-        ReplicaCut cut = await replica.CutAsync(request.After, files.Side, quota.AvailableBytes);
+        ReplicaCut cut = await replica.CutAsync(
+            request.After, files.Side, request.Name is null ? quota.TemporaryBytes : quota.AvailableBytes);
         return await BeginAsync(new SnapshotLease
         {
             Disk = disk, Files = files, Volume = request.Volume, Replica = request.Replica,
             Name = request.Name, Image = cut,
             Facts = FactsOf(request.Id, cut, cut.Point, $"{MarkOf(cut)}"), Since = host.Time.GetUtcNow(),
-            Shortage = request.Name is null ? quota.Shortage : null,
+            Shortage = request.Name is null && quota.TemporaryBytes == 0 ? quota.Shortage : null,
         });
     }
 

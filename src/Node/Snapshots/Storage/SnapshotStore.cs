@@ -255,7 +255,11 @@ internal sealed partial class SnapshotStore(
                     {
                         SavingBytes = lease.SavingBytes,
                     }),
-            ]);
+            ])
+            {
+                TitleOf = id => Array.Find(Copies, one => one.Files.Id == id) is { } copy
+                    ? $"{Current(copy.Record)}" : null,
+            };
         }
     }
 
