@@ -309,8 +309,8 @@ internal static class AdminTables
     /// <summary>A volume in one line.</summary>
     public static string Summary(VolumeView volume) =>
         $"{volume.Name} has {Sizes.Format(volume.SizeBytes)} on " +
-        $"{string.Join(", ", volume.Replicas.Select(replica => replica.Node))}; writes wait for " +
-        Phrase.Count(volume.WriteQuorum, "replica") +
+        string.Join(", ", volume.Replicas.Select(replica => replica.Node).Distinct(StringComparer.Ordinal)) +
+        "; writes wait for " + Phrase.Count(volume.WriteQuorum, "replica") +
         (volume.IsOffGoal()
             ? $"; the cluster will bring it to {Phrase.Count(volume.GoalReplicas(), "replica")}" : "");
 

@@ -2,6 +2,7 @@ using System.CommandLine;
 using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Node.Hosting;
 
 namespace Ublk.Cli.Disk;
 
@@ -18,7 +19,10 @@ internal sealed class DiskCommands(CompletionNames names)
 
     /// <summary>A disk's state in a few words.</summary>
     public static string StateOf(DiskView disk) =>
-        (disk.State is { } state ? ValueWords.Of(state) : "unknown") + (disk.IsDraining ? ", draining" : "");
+        (disk.State is { } state ? ValueWords.Of(state) : "unknown") + (disk.IsDraining ? ", draining" : "") + (IsInMemory(disk) ? ", in memory" : "");
+
+    private static bool IsInMemory(DiskView disk) =>
+        disk.Findings?.Contains(DiskProbe.InMemory, StringComparison.Ordinal) == true;
 
     private static Command Add()
     {
@@ -67,6 +71,12 @@ internal sealed class DiskCommands(CompletionNames names)
         }
 
         DiskView disk = await session.Cluster.CallAsync(DiskApi.AddDisk, request, session.Ended);
+        if (IsInMemory(disk))
+        {
+            session.Output.Remark($"warning: {disk.Title()} is in memory, so a reboot loses its replicas. " +
+                $"Unless this is a test, remove it: qublk disk remove {disk.Name} --node {disk.Node}");
+        }
+
         bool isChanged =
             !before.Any(one => (one.Name, one.Class, one.IsDraining) == (disk.Name, disk.Class, false));
         return session.Answer(isChanged, disk, AdminJson.Default.DiskView, (_, output) => output.Say(

@@ -57,6 +57,9 @@ internal sealed record DiskView
     /// <summary>Results of its check when it was added.</summary>
     public string? Findings { get; init; }
 
+    /// <summary>Whether its node reports that its files cannot be read.</summary>
+    public bool IsDead() => State is DiskState.Missing or DiskState.Failing;
+
     /// <summary>Names it in a sentence.</summary>
     public string Title() =>
         Name == DiskRecord.FirstName ? $"the disk of node {Node}" : $"disk {Name} of node {Node}";

@@ -8,7 +8,8 @@ namespace Ublk.ControlPlane.Explain;
 internal static class AttachmentCauses
 {
     private const string MayBeLost =
-        "reachable replicas had a power cut, so acknowledged writes that were not flushed may be lost";
+        "reachable replicas had a power cut or a disk failure, so acknowledged writes that were not " +
+        "flushed may be lost";
 
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =

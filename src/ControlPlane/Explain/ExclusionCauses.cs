@@ -208,7 +208,8 @@ internal static class ExclusionCauses
         (s.Voters.Count < 3 ? $", if the cluster has a witness: {AddWitness(s)}." : ".");
 
     private static string NotWhole(ReplicaStanding replica) => replica.Label +
-        (replica.IsVoided ? " may have lost unflushed writes in a power cut" : " is not whole");
+        (replica.IsVoided ? " may have lost unflushed writes in a power cut or a disk failure"
+            : " is not whole");
 
     private static IEnumerable<NodeView> SilentVoters(VolumeSituation s) =>
         s.Voters.Where(voter => !voter.IsReachable);

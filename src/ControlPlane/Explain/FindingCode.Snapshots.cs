@@ -14,7 +14,7 @@ internal static partial class FindingCode
     /// </remarks>
     public const string RestoreFailed = "restore-failed";
 
-    /// <summary>Snapshots have fewer copies than the write quorum.</summary>
+    /// <summary>Snapshots have fewer readable copies than the write quorum.</summary>
     /// <remarks>
     /// Bring the replicas back, or free some space: delete snapshots, or raise <c>serve --snapshot-room</c>.
     /// </remarks>

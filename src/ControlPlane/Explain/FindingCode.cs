@@ -273,7 +273,7 @@ internal static partial class FindingCode
     /// <remarks>If this lasts, check the speed of its disk and network.</remarks>
     public const string ReplicaBehind = "replica-behind";
 
-    /// <summary>A replica may have lost acknowledged, unflushed writes in a power cut.</summary>
+    /// <summary>A replica may have lost unflushed writes in a power cut or a disk failure.</summary>
     /// <remarks>No action is needed. It resyncs when the volume is served.</remarks>
     public const string ReplicaMemoryLost = "replica-memory-lost";
 

@@ -70,7 +70,8 @@ internal static class OperatorCommand
 
     /// <summary>Can lose acknowledged writes: for a finding's text only, never for its command.</summary>
     public static Advice AcceptLoss(string volume, string kept, IEnumerable<string> off) =>
-        new($"qublk volume accept-loss {volume} --keep {kept} --is-off {string.Join(" --is-off ", off)}");
+        new($"qublk volume accept-loss {volume} --keep {kept}" +
+            string.Concat(off.Select(node => $" --is-off {node}")));
 
     /// <summary>The same, keeping every replica.</summary>
     public static Advice KeepAll(string volume, IEnumerable<string> nodes) =>

@@ -50,7 +50,7 @@ internal static class PlacementCauses
             return "If the drain has failed or was refused, run it again.";
         }
 
-        return "The cluster moves it when all replicas are in sync, unless it has snapshots.";
+        return "The cluster moves it when all replicas are in sync.";
     }
 
     private static IEnumerable<Finding> Cordoned(VolumeSituation s) => Of(s, NodeStanding.Cordoned).Select(

@@ -83,8 +83,9 @@ internal static class ReplicaCauses
     private static Finding? MemoryLost(VolumeSituation s, ReplicaStanding replica) =>
         !replica.IsVoided || s.Phase == VolumePhase.Serving ? null : Bad(
             FindingCode.ReplicaMemoryLost, replica,
-            $"{Of(s, replica)} may have lost acknowledged, unflushed writes in a power cut: until it is in " +
-            $"sync again, recovery depends on the other replicas; {ReplicaRemedy.Meanwhile(s, replica)}. " +
+            $"{Of(s, replica)} may have lost acknowledged, unflushed writes in a power cut or a disk " +
+            "failure: until it is in sync again, recovery depends on the other replicas; " +
+            $"{ReplicaRemedy.Meanwhile(s, replica)}. " +
             "It resyncs automatically when the volume is served.", OperatorCommand.Show(s.Volume));
 
     private static Finding? Learning(VolumeSituation s, ReplicaStanding replica) =>

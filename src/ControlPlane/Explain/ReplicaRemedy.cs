@@ -40,7 +40,8 @@ internal static class ReplicaRemedy
                 OperatorCommand.ShowNode(replica.Node)),
             Replacement.LacksQuorum when s.FirstToReturn(replica) is null => (
                 "The other replicas have every acknowledged write, but are too few for a write quorum, so " +
-                "no replica can be replaced until this one is back.", OperatorCommand.ShowNode(replica.Node)),
+                "no replica can be replaced until this one is back or its loss is accepted.",
+                OperatorCommand.ShowNode(replica.Node)),
             Replacement.LacksQuorum => (
                 "The other replicas are too few for a write quorum, so no replica can be replaced; " +
                 $"{first}.", command),

@@ -76,8 +76,7 @@ internal sealed class ReplicaStanding
     public bool Serves => IsInSync || IsResyncing && Facts is { CountsWhereWhole: true };
 
     /// <summary>Whether its data may be permanently lost.</summary>
-    public bool HasLostFiles => !IsOpen && Fault is ReplicaFault.FileMissing or ReplicaFault.DiskFailed
-        or ReplicaFault.StoreDamaged or ReplicaFault.WrongReplica;
+    public bool HasLostFiles => !IsOpen && Fault.IsLoss();
 
     /// <summary>Whether it is reported as open.</summary>
     public bool IsOpen => _stage is not (null or ReplicaStage.Closed);

@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Runtime;
 
 namespace Ublk.ControlPlane.Explain;
@@ -24,9 +25,10 @@ internal static class Shortfall
         IEnumerable<string> voided = group.Members
             .Where(replica => replica is { CanAnswer: true, IsVoided: true })
             .Select(replica => replica.Label);
-        return $"{Phrase.And(voided)} may have lost acknowledged, unflushed writes in a power cut, so " +
-            $"either all {group.Replicas} replicas or {group.RecoveryQuorum} unaffected by it must answer, " +
-            $"and {group.Sound} unaffected did; missing: {Away(group, replica => replica.CanAnswer)}";
+        return $"{Phrase.And(voided)} may have lost acknowledged, unflushed writes in a power cut or a " +
+            $"disk failure, so either all {group.Replicas} replicas or {group.RecoveryQuorum} unaffected " +
+            $"by it must answer, and {group.Sound} unaffected did; " +
+            $"missing: {Away(group, replica => replica.CanAnswer)}";
     }
 
     /// <summary>Which replica or node to restore first, and the command for it.</summary>
@@ -50,11 +52,12 @@ internal static class Shortfall
     public static string WayOut(VolumeSituation s) =>
         ExclusionCauses.WhyItWaits(s) + (s.Survival.GoesOn ? "" : LastResort(s));
 
-    // There is one if a single replica without gaps is left, and the nodes of all others are silent.
+    // There is one if a single replica without gaps is left, and all others have lost node or files.
     private static string LastResort(VolumeSituation s)
     {
         ReplicaStanding[] wanted = [.. s.Deciding.Union(s.Excluded)];
-        List<ReplicaStanding> left = [.. wanted.Where(one => one.IsNodeReachable || one.IsOpen)];
+        ReplicaStanding[] dead = [.. wanted.Where(one => one.IsNodeReachable && one.HasLostFiles)];
+        List<ReplicaStanding> left = [.. wanted.Except(dead).Where(one => one.IsNodeReachable || one.IsOpen)];
 
         // Without a writer nobody reports a stage, and a new writer does not ask an excluded replica.
         if (left is not [{ IsNodeReachable: true, View.MissingRegions: null or 0 } kept] ||
@@ -64,11 +67,22 @@ internal static class Shortfall
         }
 
         // A silent writer may still run, even on a node without a replica.
-        List<string> off = [.. wanted.Where(one => one != kept).Select(one => one.Node)
+        List<string> off = [.. wanted.Except([kept, .. dead]).Select(one => one.Node)
             .Union(s.Phase == VolumePhase.Silent ? [s.AttachedNode!] : [], StringComparer.Ordinal)];
-        return off.Count == 0 || off.Exists(node => s.Node(node) is null) ? ""
-            : $" As a last resort, if {Phrase.And(off.Select(node => $"node {node}"))} " +
-            $"{(off.Count == 1 ? "is" : "are")} switched off and lost for good: " +
+        List<string> losses = [.. dead.Select(one => $"the files of {one.Label} never return")];
+        if (off.Count > 0)
+        {
+            losses.Add($"{Phrase.And(off.Select(node => $"node {node}"))} " +
+                $"{(off.Count == 1 ? "is" : "are")} switched off and lost for good");
+        }
+
+        if (!s.IsCurrent || WriterNeeds.MayServeAlone(s.Facts.Record, one => one.Id != kept.Id))
+        {
+            off.AddRange(dead.Select(one => one.Node).Except([kept.Node, .. off], StringComparer.Ordinal));
+        }
+
+        return losses.Count == 0 || off.Exists(node => s.Node(node) is null) ? ""
+            : $" As a last resort, if {Phrase.And(losses)}: " +
             (s.IsCurrent ? "" : "recover the metadata as docs/operate/recovery.md describes, then ") +
             $"{OperatorCommand.AcceptLoss(s.Volume, kept.Node, off)} continues with replica {kept.Id} " +
             "alone, which can lose acknowledged writes.";

@@ -75,8 +75,8 @@ internal static class SnapshotCauses
         if (SummaryOf(s) is { } all && all.AtRisk - (all.Damaged ?? 0) is > 0 and int count)
         {
             yield return Findings.Of(FindingCode.SnapshotsAtRisk, Severity.Warning,
-                $"volume {s.Volume} has {Phrase.Count(count, "snapshot")} with fewer copies than the write " +
-                "quorum. The other replicas copy them when they are in sync and have space.",
+                $"volume {s.Volume} has {Phrase.Count(count, "snapshot")} with fewer readable copies than " +
+                "the write quorum. The other replicas copy them when they are in sync and have space.",
                 OperatorCommand.ListSnapshots(s.Volume));
         }
     }

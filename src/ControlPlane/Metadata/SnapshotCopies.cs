@@ -11,9 +11,12 @@ internal static class SnapshotCopies
     /// Whether it survives what a flushed write survives: W replicas have it, or as many as were asked for.
     /// No copy is known to be damaged.
     /// </summary>
-    public static bool IsSafe(this SnapshotRecord snapshot, ClusterState state, VolumeRecord volume) =>
-        !volume.IsDamaged(snapshot) &&
-        HoldersOf(snapshot, state, volume).Count() >= NeededBy(volume, snapshot.WantedCopies);
+    /// <param name="counts">Chooses the replicas whose copies count; null for all.</param>
+    public static bool IsSafe(
+        this SnapshotRecord snapshot, ClusterState state, VolumeRecord volume,
+        Func<ReplicaRecord, bool>? counts = null) =>
+        !volume.IsDamaged(snapshot) && HoldersOf(snapshot, state, volume).Count(counts ?? (_ => true)) >=
+        NeededBy(volume, snapshot.WantedCopies);
 
     /// <summary>The fewest copies of a safe snapshot.</summary>
     public static int NeededBy(VolumeRecord volume, int? wantedCopies) =>

@@ -44,6 +44,15 @@ internal static class WriterNeeds
     public static bool CanExcludeOthers(VolumeRecord volume, Func<ReplicaRecord, bool> isThere) =>
         volume.MayExclude && ShortageOf(volume, isThere) is null;
 
+    /// <summary>
+    /// Whether a writer that is cut off could go on with only these replicas. A latched volume's metadata may
+    /// have forgotten a smaller group.
+    /// </summary>
+    public static bool MayServeAlone(VolumeRecord volume, Func<ReplicaRecord, bool> isThere) =>
+        volume.IsLatched || volume.InForce < volume.Configuration.Number ||
+        new[] { volume.Configuration.Group, volume.Configuration.Next }.OfType<GroupRecord>()
+            .Any(group => ThereIn(volume, group, isThere).Length >= group.WriteQuorum);
+
     private static uint[] ThereIn(
         VolumeRecord volume, GroupRecord group, Func<ReplicaRecord, bool> isThere) =>
         [.. volume.Replicas.Where(isThere).Select(replica => replica.Id).Where(group.Replicas.Contains)];

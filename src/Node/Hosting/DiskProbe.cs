@@ -12,6 +12,9 @@ internal static class DiskProbe
     /// <summary>Name of the check that the directory is on a disk at all.</summary>
     public const string Filesystem = "filesystem";
 
+    /// <summary>What that check says of a tmpfs. The records of added disks have these words.</summary>
+    public const string InMemory = "in memory, lost at the next reboot";
+
     private const int BlockBytes = 4096;
     private const int FileBytes = 16 << 20;
     private const int Writes = 200;
@@ -81,7 +84,7 @@ internal static class DiskProbe
     private static CheckReport FileSystem(DriveInfo drive) =>
         s_forgetful.Contains(drive.DriveFormat, StringComparer.Ordinal)
             ? new(Filesystem, CheckReport.Failed,
-                $"{drive.DriveFormat}: in memory, lost at the next reboot",
+                $"{drive.DriveFormat}: {InMemory}",
                 "choose a directory on a disk")
             : new(Filesystem, CheckReport.Ok, drive.DriveFormat, null);
 

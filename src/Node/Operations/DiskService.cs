@@ -120,7 +120,7 @@ internal sealed class DiskService(
         ClusterState state, string node, string name, CancellationToken cancellationToken)
     {
         NodeView view = await cluster.NodeAsync(node, cancellationToken);
-        bool isLost = !view.IsReachable || view.DiskOf(name)?.State is DiskState.Missing or DiskState.Failing;
+        bool isLost = !view.IsReachable || view.DiskOf(name)?.IsDead() == true;
         SnapshotInventory.GuardLeftCopies(state, view.Id, isLost);
     }
 

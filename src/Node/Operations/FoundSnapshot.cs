@@ -16,6 +16,9 @@ internal sealed record FoundCopy(NodeRecord Node, StoredSnapshot Stored)
 internal sealed record FoundSnapshot(
     VolumeRecord Volume, SnapshotRecord Record, IReadOnlyList<FoundCopy> Copies)
 {
+    /// <summary>Whether the copy beside a replica can be read now; null if nobody was asked.</summary>
+    public Func<ReplicaRecord, bool>? IsReadable { get; init; }
+
     public bool IsRecorded => Volume.Snapshots.Any(one => one.Id == Record.Id);
 
     public SnapshotKey Key => new(Volume.Id, Record.Id);
@@ -45,7 +48,7 @@ internal sealed record FoundSnapshot(
     }
 
     private SnapshotState SafetyIn(ClusterState state) =>
-        Record.IsSafe(state, Volume) && !Record.Copies.Any(IsDamagedAt)
+        Record.IsSafe(state, Volume, IsReadable) && !Record.Copies.Any(IsDamagedAt)
             ? SnapshotState.Safe : SnapshotState.AtRisk;
 
     /// <summary>A node that answers knows more than the metadata.</summary>

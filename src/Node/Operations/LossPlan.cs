@@ -35,11 +35,15 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
                     $"node {node} answers, and its replica of volume {name} works", $"add --keep {node}");
             }
 
-            if (!off.Contains(lost.Node))
+            // If its disk returns, any former writer still needs a kept replica, and those refuse it.
+            bool hasLostFiles = observed.HasLostFiles(volume, lost);
+            if (!off.Contains(lost.Node) &&
+                (!hasLostFiles || WriterNeeds.MayServeAlone(volume, others.Contains)))
             {
+                string remedy = hasLostFiles ? "make sure its files never return" : "switch that host off";
                 throw new CommandException(ExitCode.Usage,
                     $"node {node} has a replica of volume {name} too, and could still serve it",
-                    $"switch that host off, then add --is-off {node}");
+                    $"{remedy}, then add --is-off {node}");
             }
         }
 
@@ -74,7 +78,9 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
         string outcome = "so the volume will stay unusable";
         if (span.Restore is { } restore)
         {
-            bool isReadable = observed.State.Snapshot(restore.Source)?.Copies
+            IEnumerable<CopyPlace> unreadable = observed.State.VolumeWithId(restore.Source.Volume)?.Replicas
+                .Where(replica => !observed.ReachesDiskOf(replica)).Select(CopyPlace.Of) ?? [];
+            bool isReadable = observed.State.Snapshot(restore.Source)?.Copies.Except(unreadable)
                 .Any(place => observed.ReportOf(place.Node) is not null) == true;
             outcome = isReadable ? "so the cluster will write it again before the volume can be attached"
                 : outcome;

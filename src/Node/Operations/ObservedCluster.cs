@@ -126,6 +126,14 @@ internal sealed class ObservedCluster
         return IsGone(replica) ? status with { IsOpen = false, Fault = ReplicaFault.DiskFailed } : status;
     }
 
+    /// <summary>Whether a replica's node answers, and reports that it cannot use the files.</summary>
+    public bool HasLostFiles(VolumeRecord volume, ReplicaRecord replica) =>
+        StatusOf(volume, replica) is { IsOpen: false } status && status.Fault.IsLoss();
+
+    /// <summary>Whether a replica's node answers, and its disk can be read.</summary>
+    public bool ReachesDiskOf(ReplicaRecord replica) => ReportOf(replica.Node) is { } report &&
+        report.Disks?.Any(disk => disk.Name == replica.Disk && disk.IsDead()) != true;
+
     /// <summary>How many replicas of a group are reachable and open.</summary>
     public int OpenIn(VolumeRecord volume, GroupRecord group) => volume.Replicas.Count(
         replica => group.Replicas.Contains(replica.Id) && StatusOf(volume, replica) is { IsOpen: true });

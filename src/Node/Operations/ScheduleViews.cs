@@ -49,7 +49,8 @@ internal static class ScheduleViews
                 state.Jobs.LastOrDefault(job => job.Steps.Contains(new(JobStepKind.Restore, volume.Id)))?.Id,
                 restore.Undo, restore.Problem),
             Snapshots = all.Length == 0 ? null : new SnapshotSummary(
-                all.Length, all.Count(one => !one.IsSafe(state, volume)) - lost, lost, all[^1].TakenAt,
+                all.Length, all.Count(one => !one.IsSafe(state, volume, observed.ReachesDiskOf)) - lost,
+                lost, all[^1].TakenAt,
                 volume.Replicas.Sum(replica => observed.StatusOf(volume, replica)?.SnapshotBytes ?? 0))
             {
                 Damaged = Given(all.Count(volume.IsDamaged)),

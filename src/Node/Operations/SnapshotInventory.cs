@@ -27,7 +27,7 @@ internal sealed record SnapshotInventory(
                 stored => new FoundCopy(Cluster.State.Node(report.Key)!, stored))),
             volume => volume.Id, copy => copy.Stored.Record.Replica.Volume, SnapshotsOf,
             StringComparer.Ordinal)
-            .SelectMany(each => each),
+            .SelectMany(each => each, (_, one) => one with { IsReadable = Cluster.ReachesDiskOf }),
     ];
 
     /// <summary>The copies that no other replica would get if theirs left.</summary>

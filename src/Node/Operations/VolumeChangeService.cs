@@ -173,7 +173,7 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
             volume.Name, volume.Version, now with { Number = now.Number + 1, SizeBytes = sizeBytes });
     }
 
-    // An unreachable node makes space when it returns, before its replica receives writes.
+    // A replica whose node or disk is away makes space when it returns, before it receives writes.
     private async Task MakeRoomAsync(
         VolumeRecord volume, long sizeBytes, CancellationToken cancellationToken)
     {
@@ -190,6 +190,19 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
             catch (CommandException failure) when (failure.Code == ExitCode.TimedOut)
             {
                 return failure;
+            }
+            catch (CommandException failure)
+            {
+                ObservedCluster observed = await cluster.ReadForAsync(volume.Name, cancellationToken);
+                if (!observed.HasLostFiles(volume, replica))
+                {
+                    throw;
+                }
+
+                return new CommandException(failure.Code,
+                    $"nothing was changed: volume {volume.Name} cannot grow without its replica on node " +
+                    $"{observed.State.Node(replica.Node)?.Name} ({failure.Message})",
+                    $"see 'qublk volume explain {volume.Name}'");
             }
         }));
         GroupRecord group = volume.Configuration.Group;

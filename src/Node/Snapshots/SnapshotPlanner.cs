@@ -225,6 +225,7 @@ internal sealed class SnapshotPlanner(
                 IsOld = SnapshotInventory.IsOld(look.ReportOf(replica.Node)),
                 RoomBytes = store?.RoomBytes,
                 Shortage = store?.Shortage,
+                HasLostFiles = look.HasLostFiles(volume, replica),
                 AllocatedBytes = status?.AllocatedBytes ?? 0,
                 IsInSync = look.PlaceOf(volume, replica)?.Stage == ReplicaStage.InSync &&
                     status is { IsOpen: true, MissingRegions: 0 },

@@ -20,6 +20,8 @@ internal sealed record Candidate(uint Replica, string Node)
     /// <summary>What a copy of its image would take.</summary>
     public long AllocatedBytes { get; init; }
 
+    public bool HasLostFiles { get; init; }
+
     public bool IsInSync { get; init; }
 
     public bool IsDamaged { get; init; }
@@ -93,6 +95,7 @@ internal sealed record SourceReplicaChoice(IReadOnlyList<Candidate> Candidates, 
     {
         { IsOld: true } => "is served by release 0.1, which has no snapshots (see 'qublk upgrade plan')",
         { RoomBytes: null } => "does not answer",
+        { HasLostFiles: true } => $"has lost its disk or its files (see 'qublk volume explain {Volume}')",
         { NewestAt: null } when IsKept && Copies is null && Keepers.Count() >= MostKeepers =>
             $"may keep no snapshot while {Phrase.And(Keepers.Select(keeper => keeper.Node))} " +
             $"{(Keepers.Count() == 1 ? "has" : "have")} snapshots of this volume",

@@ -112,8 +112,9 @@ internal static partial class ExplanationRules
             Assert.NotEqual(command, finding.Command, StringComparer.Ordinal);
             Assert.Equal("critical", finding.Severity);
             Assert.Contains("can lose acknowledged writes", finding.Text, StringComparison.Ordinal);
-            Assert.All(command.Split(" --is-off ").Skip(1), off =>
-                Assert.DoesNotContain(facts.Nodes, node => node.Name == off && node.IsReachable));
+            Assert.All(command.Split(" --is-off ").Skip(1), off => Assert.True(
+                !facts.Nodes.Any(node => node.Name == off && node.IsReachable) ||
+                finding.Text.Contains($"on node {off} never return", StringComparison.Ordinal)));
         }
 
         if (Replaces().Match(command) is { Success: true } match)
