@@ -12,6 +12,9 @@ internal sealed partial class ApplyPlanner
     private AttachmentView? UsersAttachment =>
         _found?.Attachment is { } now && !now.IsOfJob(ChangeUnderWay is not null) ? now : null;
 
+    private bool MustStay(bool mayMove) =>
+        !mayMove && (_wanted.Settings.Failover ?? _found!.Failover) != FailoverPolicy.Manual;
+
     private void PlanAttachment(bool mayMove)
     {
         AttachmentView? now = UsersAttachment;
@@ -39,7 +42,7 @@ internal sealed partial class ApplyPlanner
         {
             PlanFrontends(now, wanted);
         }
-        else if (!mayMove && (_wanted.Settings.Failover ?? _found.Failover) != FailoverPolicy.Manual)
+        else if (MustStay(mayMove))
         {
             // The cluster may have chosen that node, and its users may have followed.
             Refuse(Key.Attachment, _room.ProblemOfName(node));

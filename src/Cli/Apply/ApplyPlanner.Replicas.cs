@@ -17,6 +17,39 @@ internal sealed partial class ApplyPlanner
     private string? DiskClass =>
         (_wanted.Settings.Class ?? _found?.Class) is { Length: > 0 } name ? name : null;
 
+    private DiskView? DiskOf(ReplicaView replica) => _cluster.Nodes
+        .FirstOrDefault(node => node.Name == replica.Node)?.DiskOf(replica.Disk ?? DiskRecord.FirstName);
+
+    private bool IsThere(ReplicaView replica) =>
+        _room.IsReachable(replica.Node) && DiskOf(replica)?.IsDead() != true;
+
+    // The cluster moves as many replicas as it can, so a class is refused only if it can have none.
+    private void CheckClass(VolumeView found)
+    {
+        if (DiskClass is not { } name || name == found.Class ||
+            found.Replicas.Any(replica => DiskOf(replica)?.Class == name))
+        {
+            return;
+        }
+
+        bool exists = _cluster.Nodes.Any(node => node.AllDisks().Any(disk => disk.Class == name));
+        Refuse(Key.Class, exists
+            ? _room.Choose([], 1, _wanted.SizeBytes ?? found.SizeBytes, name, requiresDomains: false, out _)
+            : $"no disk has the class {name}; see 'qublk disk list'");
+    }
+
+    private void CheckLocal(bool mayMove)
+    {
+        string? host = UsersAttachment is { } now && (_wanted.Attachment is null || MustStay(mayMove))
+            ? now.Node : _wanted.Attachment?.Node;
+        if ((_wanted.Settings.Local ?? _found?.Local) == LocalPolicy.Follow && !_wanted.IsDetached &&
+            host is not null && _wanted.Nodes?.Contains(host, StringComparer.Ordinal) == false)
+        {
+            Refuse(Key.Nodes, $"a replica follows it to node {host}, and each run would move that back; " +
+                $"write '{Key.Replicas}' instead of '{Key.Nodes}', or 'local: stay'");
+        }
+    }
+
     // The cluster keeps this volume's number of replicas, so only that number changes. Returns its replicas.
     private List<ReplicaView> PlanGoal(VolumeView found)
     {
@@ -67,7 +100,7 @@ internal sealed partial class ApplyPlanner
 
         if (before == after && _wanted.WriteQuorum is { } quorum && quorum != found.GoalQuorum())
         {
-            int there = coming.Length + staying.Count(one => _room.IsReachable(one.Node));
+            int there = coming.Length + staying.Count(IsThere);
             Refuse(Key.Quorum, quorum <= there || quorum > after ? null
                 : $"it would stand still: writes would wait for {quorum} replicas, and {there} answer; " +
                 "bring the others back first");

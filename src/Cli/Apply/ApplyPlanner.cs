@@ -58,6 +58,7 @@ internal sealed partial class ApplyPlanner
         }
         else if (_found is null)
         {
+            CheckLocal(mayMove);
             PlanCreation();
             PlanAttachment(mayMove);
         }
@@ -68,6 +69,8 @@ internal sealed partial class ApplyPlanner
         }
         else
         {
+            CheckLocal(mayMove);
+            CheckClass(_found);
             PlanChanges(_found);
             PlanAttachment(mayMove);
         }
@@ -195,7 +198,7 @@ internal sealed partial class ApplyPlanner
             return;
         }
 
-        foreach (ReplicaView replica in staying)
+        foreach (ReplicaView replica in staying.Where(IsThere))
         {
             Refuse(Key.Size,
                 _room.Grow(replica.Node, replica.Disk ?? DiskRecord.FirstName, size - found.SizeBytes));

@@ -20,6 +20,7 @@ internal static class VolumeKeys
     public const string BlockSize = "block-size";
     public const string FailureDomain = "failure-domain";
     public const string AllowDegraded = "allow-degraded";
+    public const string Class = "class";
     public const string Labels = "labels";
     public const string Attachment = "attachment";
     public const string Standby = "standby";

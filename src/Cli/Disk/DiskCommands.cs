@@ -19,7 +19,8 @@ internal sealed class DiskCommands(CompletionNames names)
 
     /// <summary>A disk's state in a few words.</summary>
     public static string StateOf(DiskView disk) =>
-        (disk.State is { } state ? ValueWords.Of(state) : "unknown") + (disk.IsDraining ? ", draining" : "") + (IsInMemory(disk) ? ", in memory" : "");
+        (disk.State is { } state ? ValueWords.Of(state) : "unknown") + (disk.IsDraining ? ", draining" : "") +
+        (IsInMemory(disk) ? ", in memory" : "");
 
     private static bool IsInMemory(DiskView disk) =>
         disk.Findings?.Contains(DiskProbe.InMemory, StringComparison.Ordinal) == true;

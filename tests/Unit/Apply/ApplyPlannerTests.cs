@@ -1,3 +1,4 @@
+using Ublk.Cli;
 using Ublk.Cli.Apply;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -56,6 +57,9 @@ public sealed class ApplyPlannerTests
         Assert.Equal(steps, Steps(volume, s_cluster));
 
     [Theory]
+    [InlineData("name: web, class: nvem", "no disk has the class nvem")]
+    [InlineData("name: web, nodes: [b, c, d], local: follow", "a replica follows it to node a")]
+    [InlineData("name: new, size: 1G, nodes: [a], local: follow, attachment: {node: d}", "follows it")]
     [InlineData("name: web, size: 9G", "it has 10 GiB and cannot shrink; write 'size: 10G'")]
     [InlineData("name: web, size: 10737418752", "use whole blocks of 4096 bytes")]
     [InlineData("name: web, size: 111G", "node a has 100 GiB free; free some space")]
@@ -87,6 +91,29 @@ public sealed class ApplyPlannerTests
         Assert.True(Plan(volume, WithoutA()).IsInDoubt);
         Assert.False(Plan(volume, s_cluster).IsInDoubt);
     }
+
+    [Fact]
+    public void ANewClassNeedsSpaceForAReplica()
+    {
+        const string Volume = "name: web, class: nvme";
+        ClusterView Having(long bytes) =>
+            WithDisk("d", disk => disk with { Class = "nvme", FreeBytes = bytes });
+        Assert.Contains("cannot be placed", Problems(Volume, Having(1L << 30)));
+        Assert.Equal("change class from any to nvme", Steps(Volume, Having(20L << 30)));
+    }
+
+    [Fact]
+    public void ADeadDiskCountsAsASilentNode()
+    {
+        ClusterView cluster =
+            WithDisk("c", disk => disk with { State = DiskState.Missing, Problem = "gone", FreeBytes = 0 });
+        Assert.Equal("grow it from 10 GiB to 11 GiB", Steps("name: web, size: 11G", cluster));
+        Assert.Contains("it would stand still", Problems("name: web, quorum: 3", cluster));
+    }
+
+    [Fact]
+    public void ANodeIsNamedOnceDuringAMoveBetweenItsDisks() => Assert.Contains(
+        " on a, b, c;", AdminTables.Summary(s_web with { Replicas = [.. s_web.Replicas, Replica(4, "a")] }));
 
     [Fact]
     public void AnUnavailableReplicaGoesFirst() =>
@@ -264,6 +291,12 @@ public sealed class ApplyPlannerTests
     ];
 
     private static ClusterView With(VolumeView volume) => s_cluster with { Volumes = [volume] };
+
+    private static ClusterView WithDisk(string name, Func<DiskView, DiskView> change) => s_cluster with
+    {
+        Nodes = [.. s_cluster.Nodes.Select(
+            node => node.Name == name ? node with { Disks = [change(node.AllDisks()[0])] } : node)],
+    };
 
     private static ClusterView Idle(AttachRequest? requested) =>
         With(s_web with { Attachment = s_web.Attachment! with { Device = null, Requested = requested } });
