@@ -20,6 +20,16 @@ public sealed class AdviceTests
         };
 
     [Fact]
+    public void FurtherAdviceFollowsTheFirst()
+    {
+        CommandException error = new CommandException(ExitCode.Busy, "it is full") { Reason = "why" }
+            .WithAdvice("free space").WithAdvice("repeat it");
+        Assert.Equal(
+            (ExitCode.Busy, "it is full", "free space; repeat it", "why"),
+            (error.Code, error.Problem, error.Advice, error.Reason));
+    }
+
+    [Fact]
     public async Task TheAdminApiCarriesTheAdviceBesideTheWholeMessage()
     {
         await using AdminHost host = await AdminHost.StartAsync();

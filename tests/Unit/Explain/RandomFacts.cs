@@ -164,6 +164,7 @@ internal sealed class RandomFacts(int[] choices)
     {
         Id = id, IsVoided = Among(false, false, false, true), Image = Among(null, "/data/db", "/data/d b"),
         AllocatedBytes = Among<long?>(null, 0, 1L << 40), CountsWhereWhole = Among(false, true),
+        CrowdingSnapshotBytes = id == 2 ? 1L << 30 : null,
         Fault = Among(0, 0, 1) == 0 ? ReplicaFault.None : (ReplicaFault)Pick(6),
     };
 

@@ -48,6 +48,14 @@ public sealed class StatusPageServiceTests
     }
 
     [Fact]
+    public async Task TheAdviceOfAnyErrorIsShownApart()
+    {
+        _source.Failure = new IOException("the disk is full; free some space");
+        LossAnswer answer = await _service.Answer().Reading;
+        Assert.Equal(("the disk is full", "Free some space"), (answer.Because, answer.Remarks.Single()));
+    }
+
+    [Fact]
     public async Task OnlyVolumesThatExistArePlotted()
     {
         CommandException refusal =
@@ -97,6 +105,8 @@ public sealed class StatusPageServiceTests
         public TaskCompletionSource LeaderAsked { get; } =
             new(TaskCreationOptions.RunContinuationsAsynchronously);
 
+        public Exception? Failure { get; set; }
+
         public bool IsLeaderSilent { get; set; }
 
         public string? Hanging { get; set; }
@@ -113,7 +123,7 @@ public sealed class StatusPageServiceTests
             Calls.Add("plan");
             _ = LeaderAsked.TrySetResult();
             await Task.Delay(IsLeaderSilent ? Timeout.Infinite : 0, cancellationToken);
-            return _cluster.Plan();
+            return Failure is null ? _cluster.Plan() : throw Failure;
         }
 
         public Task<IReadOnlyList<LoadStep>> HistoryAsync(string? volume)
