@@ -76,7 +76,10 @@ internal sealed class ReplicaStanding
     public bool Serves => IsInSync || IsResyncing && Facts is { CountsWhereWhole: true };
 
     /// <summary>Whether its data may be permanently lost.</summary>
-    public bool HasLostFiles => !IsOpen && Fault.IsLoss();
+    public bool HasLostFiles => !IsOpen && IsLoss(Fault);
+
+    public static bool IsLoss(ReplicaFault fault) => fault is ReplicaFault.FileMissing
+        or ReplicaFault.DiskFailed or ReplicaFault.StoreDamaged or ReplicaFault.WrongReplica;
 
     /// <summary>Whether it is reported as open.</summary>
     public bool IsOpen => _stage is not (null or ReplicaStage.Closed);

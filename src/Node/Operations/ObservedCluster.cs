@@ -128,7 +128,7 @@ internal sealed class ObservedCluster
 
     /// <summary>Whether a replica's node answers, and reports that it cannot use the files.</summary>
     public bool HasLostFiles(VolumeRecord volume, ReplicaRecord replica) =>
-        StatusOf(volume, replica) is { IsOpen: false } status && status.Fault.IsLoss();
+        StatusOf(volume, replica) is { IsOpen: false } status && ReplicaStanding.IsLoss(status.Fault);
 
     /// <summary>Whether a replica's node answers, and its disk can be read.</summary>
     public bool ReachesDiskOf(ReplicaRecord replica) => ReportOf(replica.Node) is { } report &&

@@ -26,10 +26,6 @@ public enum ReplicaFault
 /// <summary>Maps failures to faults.</summary>
 internal static class ReplicaFaults
 {
-    /// <summary>Whether the replica's data may be gone for good.</summary>
-    public static bool IsLoss(this ReplicaFault fault) => fault is ReplicaFault.FileMissing
-        or ReplicaFault.DiskFailed or ReplicaFault.StoreDamaged or ReplicaFault.WrongReplica;
-
     /// <summary>Files could not be opened.</summary>
     public static ReplicaFault Of(Exception failure) => failure switch
     {
