@@ -103,8 +103,7 @@ internal static class JobCommands
         JobView job = await session.Cluster.CallAsync(ClusterApi.CancelJob.For(id), session.Ended);
 
         // It may have ended by itself between the two requests.
-        bool isChanged =
-            before.Stage == JobStage.Running && job.Step.StartsWith("cancelled", StringComparison.Ordinal);
+        bool isChanged = before.Stage == JobStage.Running && job.Stage == JobStage.Failed;
         return session.Answer(isChanged, job, AdminJson.Default.JobView, (_, output) =>
             output.Say($"job {job.Id} ({job.Title}){(isChanged ? "" : " had already ended")}: {job.Step}"));
     }

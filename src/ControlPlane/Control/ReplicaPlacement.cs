@@ -75,7 +75,8 @@ internal sealed class ReplicaPlacement(
             _ => disk,
         };
 
-        bool needsDomain = isAutomatic && volume.Policies.Goal is { RequiresDomains: true };
+        bool needsDomain =
+            isAutomatic && !step.IsLeavingLost && volume.Policies.Goal is { RequiresDomains: true };
         return Placement.Require(
             state, [.. disks.Best.Select(Offered)], Staying, 1, least: 1, volume.Configuration.SizeBytes,
             needsDomain ? DomainSpread.Require : DomainSpread.Prefer)[0];

@@ -64,7 +64,7 @@ internal static class ScrubCauses
     {
         if (ReportOf(s) is { } report && (report.IsBrokenOff || report.RegionsNotCompared > 0))
         {
-            string why = report.IsBrokenOff ? "was interrupted, because the writer stopped serving the volume"
+            string why = report.IsBrokenOff ? "was cancelled, or the writer stopped serving the volume"
                 : $"did not compare {Phrase.Count(report.RegionsNotCompared, "region")} of 1 MiB, because " +
                 "fewer than two replicas were in sync or they were too busy";
             yield return Findings.Of(FindingCode.ScrubIncomplete, Severity.Note,

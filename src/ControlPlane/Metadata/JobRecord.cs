@@ -128,7 +128,7 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
     private static readonly (string Prefix, JobKind Kind)[] s_kinds =
     [
         (NodeDrainTitle, JobKind.NodeDrain), (DiskDrainTitle, JobKind.DiskDrain),
-            (BalanceTitle, JobKind.Balance),
+        (BalanceTitle, JobKind.Balance),
         (MaintenanceTitle, JobKind.Maintenance), (ReplaceNode.TitleOf(""), JobKind.NodeReplacement),
         (CatchUpTitle, JobKind.CatchUp), ("unfinished change", JobKind.CatchUp), ("rebuild", JobKind.Rebuild),
         (UpkeepTitle + "rebuild", JobKind.Rebuild), (UpkeepTitle, JobKind.Policy),
@@ -171,10 +171,10 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
         (Kind, state.Node(step.Leaving?.Node ?? step.Attachment?.Node ?? 0)) switch
         {
             (JobKind.NodeDrain, { Standing: NodeStanding.Active }) =>
-                $"node {Subject} was uncordoned meanwhile",
+                $"{Cancelled}; node {Subject} was uncordoned",
             (JobKind.DiskDrain, { } node) when node.Disk(step.Leaving!.Disk) is { IsDraining: false } =>
-                $"disk {step.Leaving.Disk} was added again meanwhile",
-            (JobKind.Maintenance, { Maintenance: null }) => "the maintenance has ended meanwhile",
+                $"{Cancelled}; disk {step.Leaving.Disk} takes replicas again",
+            (JobKind.Maintenance, { Maintenance: null }) => $"{Cancelled}; the maintenance has ended",
             _ => null,
         };
 

@@ -82,6 +82,8 @@ internal readonly record struct SnapshotKey(string Volume, string Snapshot);
 /// <param name="Title">The snapshot as VOLUME@NAME.</param>
 internal sealed record RestoreRecord(string Id, SnapshotKey Source, string Title)
 {
+    public const string Cancelled = JobRecord.Cancelled + " by an operator";
+
     /// <summary>The name of the snapshot that has the volume as it was before; null for none.</summary>
     public string? Undo { get; init; }
 

@@ -19,6 +19,8 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
 
     public Decision Next()
     {
+        goal.TakeSlots(_volume.Replicas, sender: null);
+
         // Snapshots may share damaged blocks, so they are verified after a finding too.
         Decision images = CheckImages(readsLoneReplica: _first.Damage is not null);
         if (images is not End { Code: 0 or ExitCode.BadImage } compared)
@@ -103,11 +105,6 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
     private Decision? NeedComparison()
     {
         AttachmentReport writer = goal.Writer!;
-        foreach (ReplicaRecord replica in _volume.Replicas)
-        {
-            goal.Round.Budget.Take(goal.Memory, replica.Node, replica.Disk, sender: null);
-        }
-
         if (writer.Scrub is { } scrub)
         {
             return scrub.IsRunning ? new Progress("comparing the replicas") : null;

@@ -66,18 +66,19 @@ internal static class ClusterRequests
     }
 
     /// <summary>
-    /// Attaches a volume without a frontend. A writer that somebody else has begun will do.
+    /// Attaches a volume without a frontend. Returns the refusal if other work is in the way.
     /// </summary>
-    public static async Task AttachWriterAsync(
+    public static async Task<string?> TryAttachWriterAsync(
         this ClusterAccess cluster, VolumeRecord volume, NodeRecord host, CancellationToken ended)
     {
         try
         {
             _ = await cluster.AskAsync(host.Id, NodeRpcs.Attach, new() { Volume = volume.Name }, ended);
+            return null;
         }
         catch (CommandException refusal) when (refusal.Code is ExitCode.Busy or ExitCode.NotFound)
         {
-            await Task.Delay(TimeSpan.FromMilliseconds(100), cluster.Time, ended);
+            return refusal.Message;
         }
     }
 

@@ -40,8 +40,10 @@ internal sealed class DetachedLag
     /// that still runs, which only an operator may fence.
     /// </summary>
     public bool MayAttach => HasEnough(WriterNeeds.Of) &&
-        _open.Any(one => _state.Node(one.Replica.Node) is { TakesData: true }) && !_open.Any(one =>
-            one.Status.Epoch > _volume.Epoch || one.Status.Configuration > _volume.Configuration.Number);
+        _open.Any(one => _state.Node(one.Replica.Node) is { TakesData: true }) && !IsAheadOfMetadata;
+
+    public bool IsAheadOfMetadata => _open.Any(
+        one => one.Status.Epoch > _volume.Epoch || one.Status.Configuration > _volume.Configuration.Number);
 
     /// <summary>Whether a writer may begin, and would help.</summary>
     public bool CanCatchUp => Lagging.Length > 0 && MayAttach;

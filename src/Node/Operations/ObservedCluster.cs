@@ -289,7 +289,7 @@ internal sealed class ObservedCluster
         Writer = WriterOf(volume),
         HasLostIt = LossOf(volume, Self) is not null,
         Replicas = [.. volume.Replicas.Select(replica => FactsOf(volume, replica))],
-        Control = Notes[volume.Name].FirstOrDefault(),
+        Control = Notes.Contains(volume.Name) ? string.Join("; ", Notes[volume.Name]) : null,
         Now = _known.Now,
     };
 

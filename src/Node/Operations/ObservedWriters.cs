@@ -39,8 +39,8 @@ internal static class ObservedWriters
         GroupRecord group = next.Next ?? next.Group;
         int there = observed.OpenIn(volume, group);
         return there >= group.WriteQuorum ? null
-            : $"volume {volume.Name} would stand still: it would need {group.WriteQuorum} replicas, and reach " +
-                $"{there}; bring the others back or remove them first";
+            : $"volume {volume.Name} would stand still: it would need {group.WriteQuorum} replicas, and " +
+                $"reach {there}; bring the others back or remove them first";
     }
 
     /// <summary>Prefers a node with a replica in sync; otherwise any node that answers.</summary>

@@ -263,9 +263,9 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
             now.Configuration.Next?.Replicas.SequenceEqual(now.Configuration.Group.Replicas) != false;
 
         await using var writer = new WriterLease(cluster, record, "a change of its quorum");
-        while (await writer.UntilAsync(IsOpen, s_forceLimit))
+        for (long start = time.GetTimestamp(); await writer.UntilAsync(IsOpen, s_forceLimit);)
         {
-            ObservedCluster observed = await cluster.ReadForAsync(record.Name, CancellationToken.None);
+            ObservedCluster observed = await cluster.ReadForAsync(record.Name, default);
             VolumeRecord volume = NewestOf(record, observed.State);
             if (!IsOpen(observed, volume))
             {
@@ -285,7 +285,14 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
 
             if (!volume.IsChanging && observed.ProblemOfQuorum(volume, step.Next) is { } shortage)
             {
-                throw new CommandException(ExitCode.TimedOut, shortage);
+                // A node may be restarting.
+                if (time.GetElapsedTime(start) > s_latchLimit)
+                {
+                    throw new CommandException(ExitCode.TimedOut, shortage);
+                }
+
+                await Task.Delay(s_latchLimit / 20, time);
+                continue;
             }
 
             _ = await writer.WriterAsync(s_forceLimit, CancellationToken.None);

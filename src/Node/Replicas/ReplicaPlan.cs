@@ -44,7 +44,7 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
             return Retire(successor: null);
         }
 
-        if (goal.HasDone("back"))
+        if (goal.HasDone(CopyGate.GoingBack))
         {
             return new End($"a replica that was to stay has failed; {goal.SeeExplain}", ExitCode.Busy);
         }
@@ -189,6 +189,12 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
     private Decision Resync(ReplicaRecord fresh)
     {
         (ReplicaView view, long stalledMs) = (ViewOf(fresh), goal.StalledMs(fresh));
+        if (!goal.IsOpen(fresh) && goal.State.Node(fresh.Node) is { Maintenance: not null })
+        {
+            goal.Memory.Advance();
+            return new Wait($"node {view.Node} is in maintenance", LimitMs: null);
+        }
+
         string stall = $"the new replica {fresh.Id} on node {view.Node} makes no progress" +
             (view.Problem is null ? "" : $" ({view.Problem})");
         if (stalledMs >= goal.Round.Options.PatienceMs)
@@ -198,7 +204,8 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
 
         if (!goal.IsOpen(fresh) || stalledMs >= Goal.ShortLimitMs)
         {
-            return new Wait(stall, goal.Round.Options.PatienceMs);
+            string limit = Durations.Format(goal.Round.Options.PatienceMs / 1000);
+            return new Wait($"{stall}, and is given up after {limit}", LimitMs: null);
         }
 
         long size = _volume.Configuration.SizeBytes;
@@ -244,8 +251,9 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
 
         if (successor is not null)
         {
+            bool wasWhole = remark.Length == 0;
             string done = $"replica {successor.Id} has replaced replica {leaving.Id}";
-            return isLacking ? new End($"{done}, but is unavailable now{remark}", ExitCode.Busy)
+            return isLacking && !wasWhole ? new End($"{done}, but is unavailable now{remark}", ExitCode.Busy)
                 : new End(done + remark);
         }
 
@@ -273,10 +281,9 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
 
     private Decision TakingSlot(Decision decision)
     {
-        if (decision is Act or Progress && _fresh is not null && !IsWhole(_fresh) &&
-            goal.Observed.ReportOf(_fresh.Node) is not null)
+        if (decision is Act or Progress && _fresh is not null && !IsWhole(_fresh))
         {
-            goal.Round.Budget.Take(goal.Memory, _fresh.Node, _fresh.Disk, goal.Host().Id);
+            goal.TakeSlots([_fresh], goal.Host().Id);
         }
 
         return decision;

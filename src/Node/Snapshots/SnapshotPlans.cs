@@ -30,7 +30,8 @@ internal static class SnapshotPlans
 
         if (restore.Problem is { } problem)
         {
-            return new End($"{problem}; {goal.SeeExplain}", ExitCode.BadImage);
+            return new End($"{problem}; {goal.SeeExplain}", problem == RestoreRecord.Cancelled
+                ? ExitCode.Failure : ExitCode.BadImage);
         }
 
         Decision decision = goal.NeedWriter() ?? goal.Ask(

@@ -17,6 +17,12 @@ internal sealed class CancelService(ClusterAccess cluster, JobRegistry jobs)
         ClusterState state = await cluster.Metadata.ReadAsync();
         JobRecord job = jobs.Required(id);
 
+        // First, so that a command that is interrupted can be repeated.
+        if (job.IsRunning)
+        {
+            await WithdrawAsync(job, state);
+        }
+
         // Each step is ended as one that has failed, which older releases understand too.
         while (jobs.Find(id) is { IsRunning: true } now)
         {
@@ -24,13 +30,13 @@ internal sealed class CancelService(ClusterAccess cluster, JobRegistry jobs)
             _ = await jobs.EndAsync(new(id, now.Ended, text, (int)ExitCode.Failure), CancellationToken.None);
         }
 
-        JobRecord ended = jobs.Required(id);
-        if (job.IsRunning && ended.ExitCode != 0)
+        if (job.Steps is [{ Kind: JobStepKind.Scrub } scrub] &&
+            state.VolumeWithId(scrub.Volume) is { Attachment: { IsTemporary: false } host } volume)
         {
-            await WithdrawAsync(job, state);
+            await StopScrubAsync(job, volume, host.Node);
         }
 
-        return jobs.ViewOf(ended, []);
+        return jobs.ViewOf(jobs.Required(id), []);
     }
 
     private static string ConsequenceOf(JobRecord job, ClusterState state) => job.Kind switch
@@ -50,17 +56,11 @@ internal sealed class CancelService(ClusterAccess cluster, JobRegistry jobs)
 
     private async Task WithdrawAsync(JobRecord job, ClusterState before)
     {
-        foreach (JobStep step in job.Steps)
+        foreach (JobStep step in job.Steps.Where(one => one.Kind == JobStepKind.Restore))
         {
-            VolumeRecord? volume = before.VolumeWithId(step.Volume);
-            if (step.Kind == JobStepKind.Restore && volume?.Restore is { Problem: null } restore)
+            if (before.VolumeWithId(step.Volume)?.Restore is { Problem: null } restore)
             {
-                _ = await cluster.ExecuteAsync(
-                    new EndRestore(restore.Id, $"job {job.Id} was cancelled"), default);
-            }
-            else if (step.Kind == JobStepKind.Scrub && volume?.Attachment is { IsTemporary: false } host)
-            {
-                await StopScrubAsync(job, volume, host.Node);
+                _ = await cluster.ExecuteAsync(new EndRestore(restore.Id, RestoreRecord.Cancelled), default);
             }
         }
 

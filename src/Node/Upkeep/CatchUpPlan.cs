@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
+using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
 using static Ublk.Node.Upkeep.Decision;
@@ -27,7 +28,7 @@ internal static class CatchUpPlan
         DetachedLag lag = goal.Observed.LagOf(volume);
         if (volume.Attachment is null && !goal.HasDone("attach") && !goal.Memory.HadWriter && lag.CanCatchUp)
         {
-            return TakeSlots(goal, lag.Lagging) ?? goal.NeedWriter()!;
+            return Reserve(goal, lag.Lagging) ?? goal.NeedWriter()!;
         }
 
         if (volume.Attachment is not { IsTemporary: true } attachment)
@@ -36,13 +37,14 @@ internal static class CatchUpPlan
                 ? "the volume's next writer will finish the resync" : "nothing is left to do");
         }
 
+        ReplicaRecord[] late = [.. lag.Usable.Where(replica => volume.IsExcluded(replica.Id) ||
+            goal.Observed.PlaceOf(volume, replica)?.Stage != ReplicaStage.InSync)];
+        goal.TakeSlots(goal.Writer?.Stage == PrimaryStage.Serving ? late : lag.Lagging, attachment.Node);
         if (goal.NeedWriter() is { } unserved)
         {
             return unserved;
         }
 
-        ReplicaRecord[] late = [.. lag.Usable.Where(replica => volume.IsExcluded(replica.Id) ||
-            goal.Observed.PlaceOf(volume, replica)?.Stage != ReplicaStage.InSync)];
         if (late.Length == 0)
         {
             return new End("the replicas that answer are in sync");
@@ -55,13 +57,12 @@ internal static class CatchUpPlan
                 ExitCode.TimedOut);
         }
 
-        Array.ForEach(late, one => goal.Round.Budget.Take(goal.Memory, one.Node, one.Disk, attachment.Node));
         long left = late.Sum(replica => goal.Observed.PlaceOf(volume, replica)?.MissingRegions ?? 0);
         return new Progress(left == 0 ? "waiting until its replicas are in sync"
             : $"resyncing: {Sizes.Format(left * StoreFormat.RegionBytes)} left");
     }
 
-    public static Decision? TakeSlots(Goal goal, ReplicaRecord[] lagging)
+    public static Decision? Reserve(Goal goal, ReplicaRecord[] lagging)
     {
         (CopyBudget budget, NodeRecord sender) = (goal.Round.Budget, goal.Host());
         if (!budget.MaySend(sender) || !lagging.All(one => budget.MayReceive(one.Node, one.Disk)))
@@ -69,7 +70,7 @@ internal static class CatchUpPlan
             return CopyPlacement.NoSlot;
         }
 
-        Array.ForEach(lagging, one => budget.Take(goal.Memory, one.Node, one.Disk, sender.Id));
+        goal.TakeSlots(lagging, sender.Id);
         return null;
     }
 }

@@ -22,16 +22,12 @@ internal sealed record UpkeepFacts(
 /// </summary>
 internal sealed class Chores(ControlOptions options)
 {
-    private const string Rebuild = "the rebuild", Detaching = "ending a temporary attachment";
-
-    // Longer than a command needs between two of its steps.
-    private const long AbandonedMs = 10_000;
     private const long WholeForMs = 600_000;
 
+    private readonly JobBackoff _backoff = new(options.PatienceMs);
     private UpkeepFacts _facts = null!;
     private Dictionary<(uint Node, string Disk), long> _badSinceMs = [];
     private Dictionary<(string Volume, uint Node), long> _remoteSinceMs = [];
-    private Dictionary<ulong, long> _endedAtMs = [];
     private Dictionary<(string Volume, ulong Version), long> _wholeAtMs = [];
 
     /// <summary>For each volume that may need work, by its ID.</summary>
@@ -41,7 +37,7 @@ internal sealed class Chores(ControlOptions options)
     public static string EventOf(Decision decision) => decision switch
     {
         End => "control-failed",
-        _ when decision.Text.StartsWith(Rebuild, StringComparison.Ordinal) => "rebuild-waits",
+        _ when decision.Text.StartsWith("the rebuild", StringComparison.Ordinal) => "rebuild-waits",
         _ => "",
     };
 
@@ -53,7 +49,7 @@ internal sealed class Chores(ControlOptions options)
 
         _facts = facts;
         _badSinceMs = Since(facts.BadDisks, _badSinceMs);
-        _endedAtMs = Since(facts.Jobs.Where(job => !job.IsRunning).Select(job => job.Id), _endedAtMs);
+        _backoff.Follow(facts.Jobs, facts.NowMs);
         _remoteSinceMs = Since(
             facts.State.Volumes.Where(ReplicaUpkeep.WantsLocal).Select(one => (one.Id, one.Attachment!.Node)),
             _remoteSinceMs);
@@ -74,7 +70,6 @@ internal sealed class Chores(ControlOptions options)
         goal.Memory.HadWriter =
             volume.Attachment is { IsTemporary: true } && (goal.Memory.HadWriter || steps.Length > 0);
         long unchangedMs = goal.UnchangedMs("version", volume.Version);
-        long unfinishedMs = goal.UnchangedMs("change", (volume.Configuration.Number, volume.Restore?.Id));
         if (volume.Standing != VolumeStanding.Ready)
         {
             return volume.Standing == VolumeStanding.Deleting && unchangedMs >= options.RetryMs
@@ -84,17 +79,24 @@ internal sealed class Chores(ControlOptions options)
         // Release 0.1 keeps its jobs to itself, so beside it a learner or a writer may have an unknown owner.
         bool knowsAllWork = _facts.Leads && (goal.State.Level >= ClusterRules.JobsLevel ||
             goal.Observed.Nodes.All(node => node.Level >= ClusterRules.JobsLevel));
-        if ((DropLearner(goal, steps, knowsAllWork) ?? EndWriter(goal, knowsAllWork)) is { } tidying)
+        bool IsNeeded(ReplicaRecord replica) =>
+            _facts.Jobs.Sum(job => job.Steps.Count(step => step.Names(replica))) >
+            steps.Count(one => one.Memory.Outcome is not null && one.Step.Names(replica));
+        var leftovers = new Leftovers(goal, knowsAllWork);
+        if ((leftovers.DropLearner(IsNeeded, IsLost) ?? leftovers.EndWriter()) is { } tidying)
         {
             return tidying;
         }
 
-        if (!_facts.Leads || steps.Any(one => one.Memory.Outcome is not null && one.Index == one.Job.Ended))
-        {
-            return null;
-        }
+        bool isEnding = steps.Any(one => one.Memory.Outcome is not null && one.Index == one.Job.Ended);
+        return _facts.Leads && !isEnding ? NextJob(goal, knowsAllWork, unchangedMs) : null;
+    }
 
-        if (volume.Restore is { Problem: null } && unfinishedMs >= AbandonedMs && !_facts.Jobs.Any(
+    private Decision? NextJob(Goal goal, bool knowsAllWork, long unchangedMs)
+    {
+        VolumeRecord volume = goal.Volume;
+        long unfinishedMs = goal.UnchangedMs("change", (volume.Configuration.Number, volume.Restore?.Id));
+        if (volume.Restore is { Problem: null } && unfinishedMs >= Leftovers.AbandonedMs && !_facts.Jobs.Any(
             job => job.Steps.Any(step => step.Volume == volume.Id && step.Kind == JobStepKind.Restore)))
         {
             return Begin(goal, JobRecord.Restore([volume]));
@@ -106,7 +108,7 @@ internal sealed class Chores(ControlOptions options)
             : goal.Writer is { Stage: PrimaryStage.Serving };
         if (volume.IsChanging)
         {
-            long limitMs = knowsAllWork ? AbandonedMs : 6 * AbandonedMs;
+            long limitMs = knowsAllWork ? Leftovers.AbandonedMs : Leftovers.UnknownJobMs;
             bool isAbandoned = unfinishedMs >= limitMs && !goal.Steps.Any(one => one.Step.ChangesGroup);
             return mayWork && isAbandoned ? Begin(goal, JobRecord.Finish(volume)) : null;
         }
@@ -122,16 +124,18 @@ internal sealed class Chores(ControlOptions options)
             waiting ??= next;
         }
 
-        string holders = Phrase.And(goal.Observed.HoldersOf(volume));
-        bool isHeld = volume.Attachment is { IsTemporary: true } && goal.Observed.HoldersOf(volume).Any();
-        return waiting ??
-            (goal.HasHeld("held", isHeld, Goal.GoneMs)
-                ? new Wait($"it is attached for {holders}", null) : null);
+        string[] holders =
+            volume.Attachment is { IsTemporary: true } ? [.. goal.Observed.HoldersOf(volume)] : [];
+        if (goal.HasHeld("held", holders.Length > 0, Goal.GoneMs))
+        {
+            waiting ??= new Wait($"it is attached for {Phrase.And(holders)}", LimitMs: null);
+        }
+
+        return waiting;
     }
 
     private bool MayNeedWork(VolumeRecord volume) =>
-        volume
-            is { Standing: VolumeStanding.Deleting } or { IsChanging: true } or { Restore.Problem: null } ||
+        volume.IsChanging || volume is { Standing: VolumeStanding.Deleting } or { Restore.Problem: null } ||
         (volume.Attachment?.IsTemporary ?? !_wholeAtMs.ContainsKey((volume.Id, volume.Version))) ||
         volume.Replicas.Any(replica => !volume.IsWanted(replica.Id) || IsLost(replica)) ||
         ReplicaUpkeep.DiffersFromPolicies(_facts.State, volume, IsSettled(volume)) || IsScrubDue(volume);
@@ -154,45 +158,6 @@ internal sealed class Chores(ControlOptions options)
             (operations, _) => operations.Volumes.DeleteVolumeAsync(goal.Volume, default))
         : null;
 
-    private Decision? DropLearner(Goal goal, DueStep[] steps, bool knowsAllWork)
-    {
-        JobStep[] ended = [.. steps.Where(one => one.Memory.Outcome is not null).Select(one => one.Step)];
-        ReplicaRecord? stray = goal.Volume.Replicas.FirstOrDefault(replica =>
-            !goal.Volume.IsWanted(replica.Id) &&
-            !_facts.Jobs.SelectMany(job => job.Steps)
-                .Any(step => step.Names(replica) && !ended.Contains(step)) &&
-            (knowsAllWork || IsLost(replica) || ended.Any(step => step.Names(replica))));
-        return stray is null || goal.Volume.IsChanging ? null : CopyGate.DropLearner(goal, stray);
-    }
-
-    private static Decision? EndWriter(Goal goal, bool knowsAllWork)
-    {
-        VolumeRecord volume = goal.Volume;
-        bool isDead = goal.Writer is null or { Stage: PrimaryStage.Ended };
-        bool isHeld = goal.Steps.Count > 0 || goal.Observed.HoldersOf(volume).Any();
-        long forMs = goal.UnchangedMs("writer", (volume.Attachment?.Epoch, isDead, isHeld));
-        if (volume.Attachment is not { IsTemporary: true } attachment ||
-            !(knowsAllWork || goal.Memory.HadWriter))
-        {
-            return null;
-        }
-
-        // Older releases name no holders, so only what a job has used ends at once.
-        bool isUnused = !isHeld && (goal.Memory.HadWriter || forMs >= AbandonedMs);
-        if (isDead)
-        {
-            return isUnused || forMs >= Goal.GoneMs
-                ? goal.Execute("detach", Detaching, new DetachVolume(volume.Name, attachment.Epoch)) : null;
-        }
-
-        // A writer that has restored the volume confirms no cut, so the other holders need a new one.
-        bool isSpent = volume.Unavailability is null && goal.Writer!.FilledBytes > 0 &&
-            goal.Steps.All(one => one.Step.Kind != JobStepKind.Restore);
-        return !isUnused && !isSpent ? null : goal.Act(
-            "detach", Detaching,
-            (operations, ended) => operations.Cluster.ReleaseAsync(volume.Name, true, ended));
-    }
-
     // The most urgent first. One that has to wait does not hold up the next.
     private IEnumerable<Decision?> Proposals(Goal goal, bool mayWork, long unchangedMs)
     {
@@ -201,9 +166,10 @@ internal sealed class Chores(ControlOptions options)
         if (lag is { IsWhole: true })
         {
             _wholeAtMs[(volume.Id, volume.Version)] = _facts.NowMs;
+            _backoff.Forget(JobRecord.CatchUp(volume).Title);
         }
 
-        bool isFree = mayWork && goal.Steps.Count == 0 && !DrillVolume.Is(volume) &&
+        bool isFree = mayWork && !_facts.Jobs.Any(job => job.Concerns(volume)) && !DrillVolume.Is(volume) &&
             volume is { IsComplete: true, Sharing: null };
         var upkeep =
             new ReplicaUpkeep(goal.State, volume.WithFindingOf(goal.Writer), observed.ReplicasOf(volume))
@@ -230,7 +196,8 @@ internal sealed class Chores(ControlOptions options)
         if (isFree && lag is { CanCatchUp: true } && unchangedMs >= Goal.GoneMs)
         {
             JobRecord job = JobRecord.CatchUp(volume);
-            yield return Pause(job) ?? CatchUpPlan.TakeSlots(goal, lag.Lagging) ?? Begin(goal, job);
+            yield return _backoff.PauseOf(job, _facts.NowMs) ?? CatchUpPlan.Reserve(goal, lag.Lagging) ??
+                Begin(goal, job);
         }
 
         if (isFree && IsScrubDue(volume) && observed.ReplicasOf(volume).All(replica => replica.IsWell()))
@@ -244,7 +211,8 @@ internal sealed class Chores(ControlOptions options)
         var job = new JobRecord(
             goal.Volume.Name, $"{JobRecord.UpkeepTitle}{next.What} of volume {goal.Volume.Name}",
             [next.Step]);
-        Decision? obstacle = next.Obstacle is { } reason ? new Wait(reason, null) : Pause(job);
+        Decision? obstacle =
+            next.Obstacle is { } reason ? new Wait(reason, null) : _backoff.PauseOf(job, _facts.NowMs);
         if (next.Step.Kind == JobStepKind.AddReplica)
         {
             obstacle ??= CopyPlacement.Reserve(goal, next.Step, isAutomatic: true, out _);
@@ -265,17 +233,13 @@ internal sealed class Chores(ControlOptions options)
         }
 
         Decision decision = Begin(goal, job);
-        foreach (ReplicaRecord replica in decision is Act ? volume.Replicas : [])
-        {
-            goal.Round.Budget.Take(goal.Memory, replica.Node, replica.Disk, sender: null);
-        }
-
+        goal.TakeSlots(decision is Act ? volume.Replicas : [], sender: null);
         return decision;
     }
 
-    private Decision Begin(Goal goal, JobRecord job) => Pause(job) ??
-        goal.Act(job.Title, $"beginning the {job.Title}",
-            (operations, ended) => BeginAsync(operations, job, goal.Volume, ended));
+    private Decision Begin(Goal goal, JobRecord job) => _backoff.PauseOf(job, _facts.NowMs) ?? goal.Act(
+        job.Title, $"beginning the {job.Title}",
+        (operations, ended) => BeginAsync(operations, job, goal.Volume, ended));
 
     private static async Task BeginAsync(
         ClusterOperations operations, JobRecord job, VolumeRecord volume, CancellationToken ended)
@@ -299,23 +263,5 @@ internal sealed class Chores(ControlOptions options)
                 volume.Name, "rebuild",
                 $"replica {step.Leaving!.Id} of volume {volume.Name} is lost, and is being rebuilt");
         }
-    }
-
-    // The pause doubles with each attempt in a row that has not helped, up to an hour.
-    private Wait? Pause(JobRecord next)
-    {
-        JobRecord[] vain = [.. _facts.Jobs.Reverse().Where(job => !job.IsRunning && job.Title == next.Title)
-            .TakeWhile(job => job.ExitCode != 0 || job.Kind == JobKind.CatchUp)];
-        if (vain is not [var last, ..])
-        {
-            return null;
-        }
-
-        long pauseMs = last.IsCancelled ? options.PatienceMs
-            : Math.Min(
-                Goal.GoneMs << Math.Min(vain.Length, 10), (last.ExitCode == 0 ? 1 : 6) * options.PatienceMs);
-        return _facts.NowMs - _endedAtMs[last.Id] >= pauseMs ? null : new Wait(
-            $"job {last.Id} ({last.Title}) is repeated only after {Durations.Format(pauseMs / 1000)}; its " +
-            $"result was: {last.Result}", null);
     }
 }

@@ -13,6 +13,8 @@ namespace Ublk.Node.Upkeep;
 /// </summary>
 internal static class CopyGate
 {
+    public const string GoingBack = "back", DroppingLearner = "drop";
+
     /// <summary>Begins to change the voters of a volume whose configuration is settled.</summary>
     public static Decision ChangeGroup(Goal goal, GroupRecord wanted, JobStep step)
     {
@@ -65,23 +67,23 @@ internal static class CopyGate
         var command = new Configure(
             volume.Name, volume.Version,
             now with { Number = now.Number + 1, Group = goesBack ? now.Group : next, Next = null });
-        return goesBack ? goal.Execute("back", "returning to the old quorum group", command)
+        return goesBack ? goal.Execute(GoingBack, "returning to the old quorum group", command)
             : objection ?? goal.Execute("group", "removing the old quorum group", command);
     }
 
     public static string? DamageObstacle(Goal goal, JobStep step) =>
         step.IsLeavingLost ? null : goal.Volume.WithFindingOf(goal.Writer).DamageObstacle(step.Leaving);
 
-    /// <summary>Removes a replica that does not vote, and that nobody needs.</summary>
-    public static Decision DropLearner(Goal goal, ReplicaRecord learner) =>
-        goal.Act("drop", $"removing replica {learner.Id}", async (operations, ended) =>
-        {
-            var drop = new DropReplica(goal.Volume.Name, goal.Volume.Version, learner.Id);
-            if (await operations.Cluster.TryExecuteAsync(drop, goal.Volume, ended))
-            {
-                _ = await RemoveFilesAsync(operations.Cluster, goal, learner, RemovalCause.Leftover, false);
-            }
-        });
+    /// <summary>Removes a replica that does not vote. Its result says whether the files stay.</summary>
+    public static Decision DropLearner(Goal goal, ReplicaRecord learner)
+    {
+        var drop = new DropReplica(goal.Volume.Name, goal.Volume.Version, learner.Id);
+        return goal.Attempt(
+            new Act(DroppingLearner, $"removing replica {learner.Id}", async (operations, end) =>
+            await operations.Cluster.TryExecuteAsync(drop, goal.Volume, end)
+                ? await RemoveFilesAsync(operations.Cluster, goal, learner, RemovalCause.Leftover, false)
+                : ""));
+    }
 
     /// <summary>The node of a replica that has left was asked to delete its files.</summary>
     /// <param name="remark">What to add to the step's result; empty if the files are gone.</param>
@@ -109,8 +111,8 @@ internal static class CopyGate
         }
 
         return goal.IsResyncing() ? new Progress("the replicas that are to stay are resyncing") : new Wait(
-            $"volume {goal.Volume.Name} would be left with {Phrase.Count(then, "sound replica")}; bring the " +
-            "others back or remove them first", Goal.ShortLimitMs, ExitCode.Busy);
+            $"volume {goal.Volume.Name} would be left with {Phrase.Count(then, "sound replica")}; " +
+            "bring the others back or remove them first", Goal.ShortLimitMs, ExitCode.Busy);
     }
 
     private static async Task<string> RemoveFilesAsync(

@@ -18,7 +18,9 @@ internal sealed record PlanRound(
 /// <param name="Index">The number of steps before it, ended ones too.</param>
 internal sealed record DueStep(JobRecord Job, int Index, GoalMemory Memory)
 {
-    public JobStep Step => Job.Steps[Index - Job.Ended];
+    // Older releases do not record that the replica was lost.
+    public JobStep Step { get; } = Job.Kind is JobKind.Rebuild or JobKind.NodeReplacement
+        ? Job.Steps[Index - Job.Ended] with { IsLeavingLost = true } : Job.Steps[Index - Job.Ended];
 }
 
 /// <summary>
@@ -81,10 +83,12 @@ internal sealed record Goal(
         return Attempt(new Act(name, text, async (operations, end) => await ask(operations.Cluster, end)));
     }
 
-    public bool HasDone(string name) => Memory.Results.GetValueOrDefault(name) is { Failure: null };
+    public bool HasDone(string name) =>
+        Memory.Results.GetValueOrDefault(name) is { Failure: null, Value: not false };
 
-    public Decision Execute(string name, string text, ClusterCommand command) =>
-        Act(name, text, (operations, ended) => operations.Cluster.TryExecuteAsync(command, Volume, ended));
+    public Decision Execute(string name, string text, ClusterCommand command) => Attempt(new Act(
+        name, text,
+        async (operations, end) => await operations.Cluster.TryExecuteAsync(command, Volume, end)));
 
     /// <summary>The node that has the volume, or the least busy one that could get it.</summary>
     public NodeRecord Host() =>
@@ -113,10 +117,7 @@ internal sealed record Goal(
         bool isLeftAlone = HasHeld("detached", Volume.Attachment is null, GoneMs) || !Memory.HadWriter;
         if (Volume.Attachment is null && isLeftAlone)
         {
-            NodeRecord host = Host();
-            return NeedQuorum() ?? Act(
-                "attach", $"attaching it to node {host.Name} for this work",
-                (operations, ended) => operations.Cluster.AttachWriterAsync(Volume, host, ended));
+            return NeedQuorum() ?? Attach();
         }
 
         Memory.HadWriter = true;
@@ -128,14 +129,26 @@ internal sealed record Goal(
         };
     }
 
+    /// <param name="sender">Null for a scrub.</param>
+    public void TakeSlots(IEnumerable<ReplicaRecord> replicas, uint? sender)
+    {
+        foreach (ReplicaRecord replica in replicas)
+        {
+            Round.Budget.Take(Memory, replica.Node, replica.Disk, sender);
+        }
+    }
+
     public bool IsOpen(ReplicaRecord replica) => Observed.StatusOf(Volume, replica) is { IsOpen: true };
 
     /// <summary>For how long no resync has advanced that a replica could be waiting for.</summary>
     public long StalledMs(ReplicaRecord? awaited = null)
     {
-        long left = Volume.Replicas.Sum(one => Observed.StatusOf(Volume, one)?.MissingRegions ?? 0);
-        return Memory.StalledMs(
-            (awaited?.Id, Writer?.Epoch), awaited is null || IsOpen(awaited) ? left : null, Round.NowMs);
+        foreach (ReplicaRecord replica in Volume.Replicas.Where(one => IsOpen(one) && IsOpen(awaited ?? one)))
+        {
+            Memory.See(replica.Id, Observed.StatusOf(Volume, replica)!.MissingRegions);
+        }
+
+        return Memory.StalledMs((awaited?.Id, Writer?.Epoch), Round.NowMs);
     }
 
     /// <summary>Whether a replica is resyncing, and has advanced lately.</summary>
@@ -143,7 +156,27 @@ internal sealed record Goal(
         Writer?.Places.Any(place => place.Stage == ReplicaStage.Resyncing) == true &&
         StalledMs() < ShortLimitMs;
 
-    private Decision Attempt(Act action)
+    private Decision Attach()
+    {
+        try
+        {
+            NodeRecord host = Host();
+            return Act(
+                "attach", $"attaching it to node {host.Name} for this work", async (operations, ended) =>
+            {
+                if (await operations.Cluster.TryAttachWriterAsync(Volume, host, ended) is { } refusal)
+                {
+                    throw new CommandException(ExitCode.TimedOut, refusal);
+                }
+            });
+        }
+        catch (CommandException noHost)
+        {
+            return new Wait(noHost.Message, ShortLimitMs, noHost.Code);
+        }
+    }
+
+    public Decision Attempt(Act action)
     {
         if (Memory.Results.GetValueOrDefault(action.Name) is not { Failure: { } failure } last ||
             Round.NowMs - last.AtMs > GoneMs)

@@ -12,7 +12,7 @@ internal sealed record ActionResult(object? Value, CommandException? Failure, lo
 internal sealed class GoalMemory
 {
     private readonly Dictionary<string, (object? Value, long SinceMs)> _watched = new(StringComparer.Ordinal);
-    private long _left;
+    private readonly Dictionary<uint, long> _missing = [];
     private long _advances;
 
     /// <summary>The last result of each action, by its name.</summary>
@@ -36,7 +36,7 @@ internal sealed class GoalMemory
 
     public bool HadWriter { get; set; }
 
-    /// <summary>The number of the new replica that it has created, and not given up.</summary>
+    /// <summary>The number of the learner that a job has worked on, and not given up.</summary>
     public uint? Learner { get; set; }
 
     /// <summary>For how long the value under a name has been the same.</summary>
@@ -50,11 +50,14 @@ internal sealed class GoalMemory
         return nowMs - last.SinceMs;
     }
 
-    /// <summary>For how long the work that is left on a subject has not fallen.</summary>
-    public long StalledMs(object subject, long? left, long nowMs)
+    public void Advance() => _advances++;
+
+    /// <summary>Notes how many regions a replica misses. Fewer than before are progress.</summary>
+    public void See(uint replica, long missing)
     {
-        _advances += left < _left ? 1 : 0;
-        _left = left ?? _left;
-        return UnchangedMs("progress", (subject, _advances), nowMs);
+        _advances += missing < _missing.GetValueOrDefault(replica) ? 1 : 0;
+        _missing[replica] = missing;
     }
+
+    public long StalledMs(object subject, long nowMs) => UnchangedMs("progress", (subject, _advances), nowMs);
 }

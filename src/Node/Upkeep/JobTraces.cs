@@ -53,8 +53,9 @@ internal sealed class JobTraces(ILogger log)
         {
             step?.Dispose();
             Activity.Current = whole;
-            step = Spans.Within(JsonNamingPolicy.KebabCaseLower.ConvertName(job.Steps[0].Kind.ToString()))
-                ?.SetTag(Spans.Volume, volume);
+            string kind = JsonNamingPolicy.KebabCaseLower.ConvertName(job.Steps[0].Kind.ToString());
+            step = Spans.Within(kind)?.SetTag(Spans.Volume, volume);
+            text = $"{kind} begins";
         }
 
         _traces[job.Id] = new Trace(job, whole, step, text);

@@ -45,6 +45,9 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
 
     public bool HasGoals => _goals.Count > 0;
 
+    /// <summary>What the reports must cover; null for all volumes.</summary>
+    public ReportScope? Scope => _chores.Memories.Count == 1 ? new(_chores.Memories.Keys.First()) : null;
+
     public bool Pursues(GoalMemory goal) => _goals.Contains(goal);
 
     /// <param name="result">The action's answer, or the exception of its failure.</param>
@@ -147,6 +150,7 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
 
         if (!chores.IsActing)
         {
+            chores.First = volume;
             Adopt(Guarded(() => _chores.Decide(GoalOf(chores), steps), plan), chores, null, round, plan);
         }
 
@@ -165,6 +169,7 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
         VolumeStanding.Deleting => new End("the volume was deleted meanwhile"),
         VolumeStanding.Creating =>
             new Wait(ClusterRules.NotReady(goal.Volume), Goal.ShortLimitMs, ExitCode.Busy),
+        _ when due.Job.IsCancelled => new End(JobRecord.Cancelled, ExitCode.Failure),
         _ => planStep(goal, due),
     };
 
@@ -228,7 +233,7 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
         GoalMemory? chores = _chores.Memories.GetValueOrDefault(first.Step.Volume);
         if (chores is null && memory is { Outcome: null, IsActing: false })
         {
-            Decision decision = first.Step.Kind == JobStepKind.RemoveNode
+            Decision decision = first.Step.Kind == JobStepKind.RemoveNode && !job.IsCancelled
                 ? NodePlans.Remove(state, first) : new End("the volume was deleted meanwhile");
             memory.Outcome = decision as End;
             Adopt(decision, memory, job.Id, round, plan);
@@ -238,8 +243,10 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
         if (memory is { Outcome: { } end, IsActing: false } && (chores is not { IsActing: true } ||
             memory.UnchangedMs("ended", true, round.NowMs) > Goal.ShortLimitMs))
         {
-            var command = new EndJobStep(
-                job.Id, first.Index, end.Code == 0 ? end.Text : About(first, end.Text), (int)end.Code);
+            ActionResult? undo = chores?.Results.GetValueOrDefault(CopyGate.DroppingLearner);
+            string orphan = memory.Learner is not null && undo?.Value is string remark ? remark : "";
+            string text = end.Code == 0 ? end.Text : About(first, end.Text + orphan);
+            var command = new EndJobStep(job.Id, first.Index, text, (int)end.Code);
             Act record = new(
                 "end", "finishing",
                 async (operations, over) => await operations.Jobs.EndAsync(command, over));

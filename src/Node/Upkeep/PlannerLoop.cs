@@ -12,7 +12,7 @@ namespace Ublk.Node.Upkeep;
 /// </summary>
 internal sealed partial class PlannerLoop(ClusterOperations operations, StepPlan planStep, TimeProvider time)
 {
-    private const long ShortestPauseMs = 40, BusyPauseMs = 500, IdlePauseMs = 2000;
+    private const long ShortestPauseMs = 40, LongestBreakMs = 500, IdlePauseMs = 2000;
 
     // A node that was frozen, or without metadata, must not find all its limits expired.
     private const long LongestRoundMs = 4000;
@@ -38,12 +38,12 @@ internal sealed partial class PlannerLoop(ClusterOperations operations, StepPlan
                 await RoundAsync(ending);
 
                 // Reports cost much in a large cluster, so it is not observed without a break.
-                await Task.Delay(TimeSpan.FromMilliseconds(Math.Min(RoundMs, BusyPauseMs)), time, ending);
+                await Task.Delay(TimeSpan.FromMilliseconds(Math.Min(RoundMs, LongestBreakMs)), time, ending);
             }
 
             // Most waits end soon after a change of the metadata.
             long pauseMs =
-                IsBusy() ? Math.Min((_nowMs - _change.AtMs) / 2, BusyPauseMs) : IdlePauseMs - RoundMs;
+                IsBusy() ? Math.Min((_nowMs - _change.AtMs) / 6, IdlePauseMs) : IdlePauseMs - RoundMs;
             _ = await Task.WhenAny([
                 changed, .. _running.Select(one => one.Result),
                 Task.Delay(TimeSpan.FromMilliseconds(Math.Max(ShortestPauseMs, pauseMs)), time, ending)]);
@@ -75,7 +75,8 @@ internal sealed partial class PlannerLoop(ClusterOperations operations, StepPlan
             await outdated.Over.CancelAsync();
         }
 
-        foreach (ControlNote note in plan.Notes.Except(_cluster.Node.Work.Notes).Where(one => one.Kind != ""))
+        foreach (ControlNote note in plan.Notes.Where(one => one.Kind != "").ExceptBy(
+            _cluster.Node.Work.Notes.Select(one => (one.Kind, one.Subject)), one => (one.Kind, one.Subject)))
         {
             _cluster.Tell(note.Subject, note.Kind, note.Text);
         }
@@ -101,7 +102,8 @@ internal sealed partial class PlannerLoop(ClusterOperations operations, StepPlan
         UpkeepFacts facts = Collect();
         _change = facts.State.Revision == _change.Revision ? _change : (facts.State.Revision, _nowMs);
         ObservedCluster observed =
-            await _cluster.ObserveAsync(facts.State, leader, _ => true, QueryTimeout.Long, ending);
+            await _cluster.ObserveAsync(
+                facts.State, leader, _ => true, QueryTimeout.Long, ending, _planner.Scope);
         return RoundMs > Goal.GoneMs ? new() : _planner.Decide(observed, _nowMs, facts.UnixMs);
     }
 
@@ -125,7 +127,7 @@ internal sealed partial class PlannerLoop(ClusterOperations operations, StepPlan
     {
         Activity.Current = _traces.StepOf(action.Job);
         using Activity? span = action.Job is null ? Spans.Begin("repair") : null;
-        _ = span?.SetTag("qublk.reason", action.Act.Text);
+        _ = span?.SetTag(Spans.Volume, action.Memory.First?.Name).SetTag("qublk.reason", action.Act.Text);
         try
         {
             return await action.Act.RunAsync(operations, over);

@@ -49,7 +49,7 @@ public sealed class PlannerTests
         string drain = await beta.BeginAsync("disk", "drain", "data");
         await UntilFullAsync(small);
         await beta.DoAsync("disk", "add", beta.Data);
-        (await alpha.AskAsync("job", drain)).Refused(1, "was added again");
+        (await alpha.AskAsync("job", drain)).Refused(1, "takes replicas again");
         await UntilOnlyOnAsync(cluster, "beta/data", bytes);
 
         TestDisk fast = await AddSmallDiskAsync(cluster, alpha, "--class", "nvme");

@@ -211,6 +211,15 @@ internal sealed partial class ClusterHistory
         }
         else if (machine.Configuration.Next is { } next && machine.IsSettled)
         {
+            // The old group stays if it is whole, and the new replica has gone since it got its vote.
+            ReplicaGroup old = machine.Configuration.Group;
+            if (!_isScripted && volume.Replicas.Counting.HasAll(old.Members) &&
+                IsGone(next.Members.Outside(old.Members), volume))
+            {
+                (next, _wantedGroup, _added) = (old, old, NoPlace);
+                _world.Note("change: back to the old group");
+            }
+
             Record(new VolumeConfiguration(machine.Configuration.Number + 1, next), Newest.SizeBytes);
         }
         else if (_wantedGroup is { } wanted && machine.Configuration.Next is null)
