@@ -105,7 +105,13 @@ internal static class CopyGate
     {
         int now = goal.Observed.SoundIn(goal.Volume, goal.Volume.WholeGroup);
         int then = goal.Observed.SoundIn(goal.Volume, after);
-        if (then >= Math.Min(now, after.Replicas.Count))
+
+        // The replica that leaves may only be restarting, so its absence excuses no unsound successor.
+        bool lacksSuccessor = !goal.Steps.Any(one => one.Step.IsLeavingLost) &&
+            goal.Volume.WholeGroup.Replicas.Except(after.Replicas).Any() &&
+            after.Replicas.Except(goal.Volume.WholeGroup.Replicas)
+                .Any(fresh => goal.Observed.SoundIn(goal.Volume, new([fresh], 1)) == 0);
+        if (then >= Math.Min(now, after.Replicas.Count) && !lacksSuccessor)
         {
             return null;
         }

@@ -98,7 +98,10 @@ internal sealed class Daemon : IClusterHost, IClusterNode
         Storage.Map(Context.Rpcs);
         Store.Map(Context.Rpcs);
         Volumes.Map(Context.Rpcs);
-        Time.After(World.Random.Next(1, 50), _started.SetResult);
+        if (World.RunsLoops)
+        {
+            Time.After(World.Random.Next(1, 50), _started.SetResult);
+        }
     }
 
     public void Die()

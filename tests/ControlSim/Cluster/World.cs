@@ -35,11 +35,14 @@ internal sealed class World
     /// <summary>How long a resync takes for a block.</summary>
     public int CopyMs { get; }
 
+    /// <summary>False if the daemons only answer requests.</summary>
+    public bool RunsLoops { get; set; } = true;
+
     public List<Cluster> Clusters { get; } = [];
 
     public List<Check> Checks { get; } = [];
 
-    /// <summary>The verbs and routes that have succeeded, and the faults that have struck.</summary>
+    /// <summary>The verbs and routes that have succeeded.</summary>
     public HashSet<string> Reached { get; } = new(StringComparer.Ordinal);
 
     public Failure? Failure { get; private set; }

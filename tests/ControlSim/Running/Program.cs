@@ -1,68 +1,148 @@
-using System.Diagnostics;
+using Ublk.Node;
+using Ublk.Tests.Unit.Operations;
 
 namespace Ublk.ControlSim;
 
-/// <summary>The program behind 'eng/sim --control', which checks the options.</summary>
-internal static class Program
+/// <summary>The program behind 'eng/sim --control', which describes and checks the options.</summary>
+internal sealed class Program(string[] args)
 {
-    private static Task<int> Main(string[] args) => Task.Run(async () =>
-    {
-        string? Text(string option) => args.SkipWhile(word => word != option).ElementAtOrDefault(1);
-        int? Number(string option) => Text(option) is { } text ? int.Parse(text) : null;
-        int first = Number("--seed") ?? Number("--first") ?? 1;
-        int seeds = Number("--seed") is null ? Number("--seeds") ?? int.MaxValue - first : 1;
-        Action<string>? print = args.Contains("--seed") || args.Contains("--trace") ? Console.WriteLine : null;
-        string? mistake = Text("--mistake");
-        AppContext.SetData("mistake", mistake);
+    private const int TracesOfCheck = 4;
 
-        List<(int Seed, Failure Failure)> failures = [];
-        List<string> reached = [];
-        (int count, long virtualMs, long began) = (0, 0, Stopwatch.GetTimestamp());
-        foreach (int seed in Enumerable.Range(first, seeds)
-            .Where(seed => Text("--profile")?.Split(',').Contains(History.ProfileOf(seed).Name) != false))
+    private static double UsedSeconds => Environment.CpuUsage.TotalTime.TotalSeconds;
+
+    private Action<string>? Print =>
+        args.Contains("--seed") || args.Contains("--trace") ? Console.WriteLine : null;
+
+    private static async Task<int> Main(string[] args) => await Task.Run(new Program(args).RunAsync) ? 0 : 1;
+
+    private static async Task<bool> CheckContractAsync()
+    {
+        var world = new World(seed: 1);
+        var cluster = new Cluster(world, "a", nodes: 3);
+        async Task AskAsync()
         {
-            print?.Invoke($"seed {seed}, profile {History.ProfileOf(seed).Name}");
-            World world = await History.RunAsync(seed, print);
-            print?.Invoke($"seed {seed} has ended after {world.Clock.Events} events");
-            (count, virtualMs) = (count + 1, virtualMs + world.NowMs);
-            reached.AddRange(args.Contains("--coverage") ? world.Reached : []);
-            if (world.Failure is { } failure)
+            await NodeContract.CheckAsync(cluster.Hosts[0].Daemon!, world.Time, () =>
             {
-                failures.Add((seed, failure));
-                if (Text("--traces") is { } folder && failures.Count(one => one.Failure.Check == failure.Check) <= 4)
+                cluster.Hosts[1].Kill();
+                cluster.Stir();
+                return Task.CompletedTask;
+            });
+            world.Clock.Stop();
+        }
+
+        world.RunsLoops = false;
+        cluster.Start();
+        world.Time.After(100, () => world.Watch(AskAsync()));
+        world.Time.After(600_000, () => world.Fail("contract", "a request is not answered"));
+        await world.Clock.RunAsync();
+        Console.WriteLine(world.Failure?.Text);
+        return world.Failure is null;
+    }
+
+    // Every verb, and every route that is not a GET.
+    private static IEnumerable<string> Reachable() => new[] { typeof(Endpoint), typeof(ClusterServices) }
+        .SelectMany(type => type.Assembly.GetTypes()).SelectMany(type => type.GetProperties())
+        .Where(one => one.GetMethod is { IsStatic: true } && one.PropertyType.IsSubclassOf(typeof(Endpoint)))
+        .Select(one => (Endpoint)one.GetValue(null)!).Where(route => route.Method != "GET")
+        .Select(route => route.Name)
+        .Union(Profile.All.SelectMany(one => one.Verbs).Select(verb => verb.Name), StringComparer.Ordinal);
+
+    private string? Text(string option) => args.SkipWhile(word => word != option).ElementAtOrDefault(1);
+
+    private int? Number(string option) => Text(option) is { } text ? int.Parse(text) : null;
+
+    private async Task<bool> RunAsync()
+    {
+        if (Text("--profile")?.Split(',').All(name => Profile.All.Any(one => one.Name == name)) == false)
+        {
+            Console.WriteLine($"the profiles are {Phrase.And(Profile.All.Select(one => one.Name))}");
+            return false;
+        }
+
+        if (Text("--mistakes") is not { } mistakes)
+        {
+            return args is ["--contract"] ? await CheckContractAsync() : await RunBatchAsync();
+        }
+
+        bool areAllFound = true;
+        foreach (string mistake in mistakes.Split(','))
+        {
+            areAllFound &= await SearchAsync(mistake);
+        }
+
+        return areAllFound;
+    }
+
+    private IEnumerable<int> Seeds(int? seconds)
+    {
+        double? end = UsedSeconds + seconds;
+        int count = Number("--seeds") ?? (seconds is null ? 1000 : 1_000_000_000);
+        return Number("--seed") is { } only ? [only] : Enumerable.Range(Number("--first") ?? 1, count)
+            .Where(seed => Text("--profile")?.Split(',').Contains(History.ProfileOf(seed).Name) != false)
+            .TakeWhile(_ => end is null || UsedSeconds < end);
+    }
+
+    // A history counts only if it passes without the mistake.
+    private async Task<bool> SearchAsync(string mistake)
+    {
+        double began = UsedSeconds;
+        foreach (int seed in Seeds(Number("--seconds") ?? 60))
+        {
+            AppContext.SetData("mistake", mistake);
+            Failure? failure = (await History.RunAsync(seed, Print)).Failure;
+            AppContext.SetData("mistake", null);
+            if (failure is not null && (await History.RunAsync(seed, print: null)).Failure is null)
+            {
+                Console.WriteLine($"{mistake}: seed {seed}, {UsedSeconds - began:F1} s, {failure.Check}");
+                return true;
+            }
+        }
+
+        Console.WriteLine($"{mistake}: NOT FOUND");
+        return false;
+    }
+
+    private async Task<bool> RunBatchAsync()
+    {
+        List<(int Seed, string Check, string Text)> failures = [];
+        var reached = new Dictionary<string, int>(StringComparer.Ordinal);
+        (int count, long virtualMs) = (0, 0);
+        foreach (int seed in Seeds(Number("--seconds")))
+        {
+            Print?.Invoke($"seed {seed}, profile {History.ProfileOf(seed).Name}");
+            World world = await History.RunAsync(seed, Print);
+            Print?.Invoke($"seed {seed} has ended after {world.Clock.Events} events");
+            (count, virtualMs) = (count + 1, virtualMs + world.NowMs);
+            foreach (string name in world.Reached)
+            {
+                reached[name] = reached.GetValueOrDefault(name) + 1;
+            }
+
+            if (world.Failure is var (check, text))
+            {
+                failures.Add((seed, check, text));
+                if (Text("--traces") is { } path && failures.Count(one => one.Check == check) <= TracesOfCheck)
                 {
-                    using var file = new StreamWriter(Path.Combine(folder, $"{seed}"));
+                    await using var file = new StreamWriter($"{Directory.CreateDirectory(path)}/{seed}");
                     _ = await History.RunAsync(seed, file.WriteLine);
                 }
             }
-
-            if (Stopwatch.GetElapsedTime(began).TotalSeconds > Number("--seconds") ||
-                (mistake is not null && failures.Count > 0))
-            {
-                break;
-            }
         }
 
-        Print(failures, reached);
-        double usedMs = Environment.CpuUsage.TotalTime.TotalMilliseconds;
-        Console.WriteLine($"{count} histories from seed {first}, {failures.Count} failed; each simulated " +
-            $"{virtualMs / 1000.0 / count:F0} s in {usedMs / count:F1} ms of processor time");
-        return failures.Count == 0 ? 0 : 1;
-    });
-
-    private static void Print(List<(int Seed, Failure Failure)> failures, List<string> reached)
-    {
-        foreach ((string name, int count) in reached.Order(StringComparer.Ordinal)
-            .CountBy(name => name, StringComparer.Ordinal))
+        foreach (string name in args.Contains("--coverage") ? Reachable() : [])
         {
-            Console.WriteLine($"{count,7} {name}");
+            Console.WriteLine($"{reached.GetValueOrDefault(name),7} {name}");
         }
 
-        foreach (var same in failures.GroupBy(one => one.Failure.Check, StringComparer.Ordinal))
+        foreach (var same in failures.GroupBy(one => one.Check, StringComparer.Ordinal))
         {
             Console.WriteLine($"{same.Key}: {same.Count()} times, with the seeds " +
                 string.Join(' ', same.Take(8).Select(one => one.Seed)));
-            Console.WriteLine($"  eng/sim --control --seed {same.First().Seed}  # {same.First().Failure.Text}");
+            Console.WriteLine($"  eng/sim --control --seed {same.First().Seed}  # {same.First().Text}");
         }
+
+        Console.WriteLine($"{count} histories, {failures.Count} failed; each simulated " +
+            $"{virtualMs / 1000.0 / count:F0} s in {1000 * UsedSeconds / count:F1} ms of processor time");
+        return failures.Count == 0;
     }
 }
