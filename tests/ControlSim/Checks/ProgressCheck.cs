@@ -38,7 +38,8 @@ internal sealed class ProgressCheck : Check
             }
         }
 
-        return Task.WhenAll(step.State.Nodes.Where(node => node.IsMember && node.Maintenance is not null)
+        return Task.WhenAll(step.State.Nodes.Where(node => node.IsMember && node.Maintenance is not null &&
+                step.Cluster.HostOf(node.Id) is { IsUp: true } or { IsLost: true })
             .Select(node => step.CallAsync(NodeApi.EndMaintenance.For(node.Name))));
     }
 

@@ -3,13 +3,15 @@ namespace Ublk.ControlSim;
 /// <param name="Strike">Spoils a disk or its host, and returns what ends that; null if nothing does.</param>
 internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
 {
+    public static Fault Kill { get; } = new("kill", disk =>
+    {
+        disk.Host.Kill();
+        return disk.Host.Start;
+    });
+
     public static Fault[] All { get; } =
     [
-        new("kill", disk =>
-        {
-            disk.Host.Kill();
-            return disk.Host.Start;
-        }),
+        Kill,
         new("freeze", disk =>
         {
             LocalTime? time = disk.Host.Daemon?.Time;
@@ -54,6 +56,30 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
         };
         return random.Pick(aimed.DefaultIfEmpty(
             random.Pick(replicas.Select(cluster.DiskOf).Append(cluster.Hosts[0].Disks[0]))));
+    }
+
+    public async Task RunAsync(ModelDisk target, int lastsMs)
+    {
+        (Cluster cluster, World world) = (target.Host.Cluster, WorldOf(target));
+        if (Delays)
+        {
+            world.ConfusedUntilMs = Math.Max(world.ConfusedUntilMs, world.NowMs + lastsMs + 5000);
+        }
+
+        Announce("begins");
+        if (Strike(target) is { } end)
+        {
+            await world.Time.DelayAsync(lastsMs);
+            Announce("ends");
+            end();
+        }
+
+        void Announce(string what)
+        {
+            world.Trace?.Invoke($"FAULT {Name} {what} at {target}");
+            world.Checks.ForEach(check => check.OnFault(cluster));
+            world.Time.After(0, cluster.Stir);
+        }
     }
 
     private static World WorldOf(ModelDisk disk) => disk.Host.Cluster.World;

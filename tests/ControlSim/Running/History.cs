@@ -119,29 +119,8 @@ internal sealed class History(World world, Profile profile)
         }
 
         await world.Time.DelayAsync(_random.Next(_random.Pick([3, 30, 1000])));
-        ModelDisk target = Fault.TargetIn(cluster);
-        int lastsMs = _random.Next(_random.Pick([1000, 8000, 8000, 30_000]));
-        if (fault.Delays)
-        {
-            world.ConfusedUntilMs = Math.Max(world.ConfusedUntilMs, world.NowMs + lastsMs + 5000);
-        }
-
-        Announce("begins");
-        if (fault.Strike(target) is { } end)
-        {
-            await world.Time.DelayAsync(lastsMs);
-            Announce("ends");
-            end();
-        }
-
+        await fault.RunAsync(Fault.TargetIn(cluster), _random.Next(_random.Pick([1000, 8000, 8000, 30_000])));
         _faults--;
-
-        void Announce(string what)
-        {
-            world.Trace?.Invoke($"FAULT {fault.Name} {what} at {target}");
-            world.Checks.ForEach(check => check.OnFault(cluster));
-            world.Time.After(0, cluster.Stir);
-        }
     }
 
     private async Task SettleAsync()

@@ -126,7 +126,6 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
     public AttachmentReport Report() => new()
     {
         Volume = Name, Epoch = Volume.Attachment?.Epoch ?? 0, Stage = Stage, Scrub = Scrub.State,
-        Problem = Stage == PrimaryStage.Serving ? null : "too few replicas answer",
         Device = IsServed && request.IsDevice ? "/dev/ublkb0" : null,
         Nbd = IsServed && request.Nbd is not null ? "nbd+unix:///" : null,
         Configuration = Stage == PrimaryStage.Serving ? Writer!.InForce.Number : 0,

@@ -4,6 +4,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Hosting;
 using Ublk.Node.Operations;
+using Ublk.Uring;
 
 namespace Ublk.Tests.Unit.Operations;
 

@@ -5,6 +5,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Operations;
 
+[Trait("Kind", "Integration")]
 public sealed class NodeContractTests
 {
     [Fact]

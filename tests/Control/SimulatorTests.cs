@@ -1,0 +1,67 @@
+using System.Diagnostics;
+using System.Text.RegularExpressions;
+using Xunit;
+
+namespace Ublk.Tests.Control;
+
+/// <summary>Runs tests/ControlSim, which needs a process whose thread pool has one worker.</summary>
+public sealed class SimulatorTests
+{
+    // The routes that no verb uses, each with the reason.
+    private static readonly (string Pattern, string Reason)[] s_withoutVerb =
+    [
+        (" /v1/(tokens|logins|accesses)", "They change only who is let in, and the simulator has no keys."),
+        ("/rotate$", "It exchanges keys and certificates."),
+        ("/address$", "It changes where sockets connect, and the simulator has none."),
+        ("/log$", "It changes only what one daemon logs."),
+        ("/audit$", "It only reads."),
+        ("/reserve$", "It concerns the clients of one NBD socket."),
+        (" /v1/drills", "A drill injects real faults into real processes."),
+    ];
+
+    [Fact]
+    public async Task HistoriesAreCleanAndEveryVerbAndChangingRouteSucceedsInSome()
+    {
+        string[] unreached = [.. (await RunAsync("--seeds", "1000", "--coverage")).Select(line => line.Trim())
+            .Where(line => line.StartsWith("0 ", StringComparison.Ordinal)).Select(line => line[2..])];
+        string[] unexcused = [.. unreached.Where(name => !s_withoutVerb.Any(one => Fits(name, one.Pattern)))];
+        Assert.True(
+            unexcused.Length == 0,
+            $"these have never succeeded: {string.Join(", ", unexcused)}; give a route a verb in " +
+            $"tests/ControlSim, or a reason in {nameof(s_withoutVerb)}");
+        Assert.All(s_withoutVerb, one => Assert.Contains(unreached, name => Fits(name, one.Pattern)));
+    }
+
+    [Fact]
+    public async Task ASeedRepeatsExactlyInAnotherProcessWhateverRanBeforeIt()
+    {
+        string[] batch = await RunAsync("--first", "1", "--seeds", "40", "--trace");
+        string[] later = await RunAsync("--first", "11", "--seeds", "30", "--trace");
+
+        // The last line has the processor time.
+        Assert.True(later.Length > 1000);
+        Assert.Equal(batch[^later.Length..^1], later[..^1]);
+    }
+
+    [Fact]
+    public Task ModelNodesKeepTheContract() => RunAsync("--contract");
+
+    private static bool Fits(string name, string pattern) =>
+        Regex.IsMatch(name, pattern, RegexOptions.None, Regex.InfiniteMatchTimeout);
+
+    private static async Task<string[]> RunAsync(params string[] options)
+    {
+        string folder = AppContext.BaseDirectory.Replace(
+            "/Control/bin/", "/ControlSim/bin/", StringComparison.Ordinal);
+        using Process process = Process.Start(new ProcessStartInfo(
+            "dotnet", [Path.Combine(folder, "Ublk.ControlSim.dll"), .. options])
+        {
+            RedirectStandardOutput = true,
+        })!;
+        string output = await process.StandardOutput.ReadToEndAsync(TestContext.Current.CancellationToken);
+        await process.WaitForExitAsync(TestContext.Current.CancellationToken);
+        string[] lines = output.TrimEnd().Split('\n');
+        Assert.True(process.ExitCode == 0, string.Join('\n', lines.TakeLast(40)));
+        return lines;
+    }
+}
