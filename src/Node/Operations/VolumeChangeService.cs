@@ -200,7 +200,7 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
                 }
 
                 return new CommandException(failure.Code,
-                    $"nothing was changed: volume {volume.Name} cannot grow without its replica on node " +
+                    $"volume {volume.Name} cannot grow without its replica on node " +
                     $"{observed.State.Node(replica.Node)?.Name} ({failure.Message})",
                     $"see 'qublk volume explain {volume.Name}'");
             }

@@ -57,7 +57,9 @@ public sealed class DeadDiskTests
         _ = await alpha.TellsAsync("db", "node-orphan-files");
         Assert.Equal("at-risk", await StateOfSnapshotAsync(alpha));
         Assert.Equal(["alpha"], TestCluster.HoldersOf(await cluster.ViewAsync("db")));
-        await cluster.AllHaveAsync("db", bytes);
+
+        // The refused resize has lengthened the image.
+        await cluster.AllHaveAsync("db", [.. bytes, .. new byte[4 * Mebibyte]]);
     });
 
     [Fact]
