@@ -208,7 +208,9 @@ internal sealed record NodeSettings
             PausingMs = Math.Max(silenceMs, usual.PausingMs),
             UnheardMs = Math.Max(silenceMs, usual.UnheardMs),
             RebuildMs = Parse(configuration, "rebuild", usual.RebuildMs, TryRebuild, "1m to 30d, or never"),
-            RebuildSlots = Parse(configuration, "rebuild-slots", usual.RebuildSlots, TrySlots, "1 to 64"),
+            RebuildSlots = Parse(
+                configuration, Spelled(configuration, "rebuild-slots"), usual.RebuildSlots, TrySlots,
+                "1 to 64"),
         };
     }
 
