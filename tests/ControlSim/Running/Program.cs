@@ -1,5 +1,6 @@
 using Ublk.Node;
 using Ublk.Tests.Unit.Operations;
+using Ublk.Tests.Unit.Snapshots;
 
 namespace Ublk.ControlSim;
 
@@ -19,8 +20,10 @@ internal sealed class Program(string[] args)
     {
         var world = new World(seed: 1);
         var cluster = new Cluster(world, "a", nodes: 3);
+        var other = new Cluster(world, "b", nodes: 3);
         async Task AskAsync()
         {
+            await new StoreContract(other.Hosts[0].Daemon!, world.Time).CheckAsync();
             await NodeContract.CheckAsync(cluster.Hosts[0].Daemon!, world.Time, () =>
             {
                 cluster.Hosts[1].Kill();
@@ -32,6 +35,7 @@ internal sealed class Program(string[] args)
 
         world.RunsLoops = false;
         cluster.Start();
+        other.Start();
         world.Time.After(100, () => world.Watch(AskAsync()));
         world.Time.After(600_000, () => world.Fail("contract", "a request is not answered"));
         await world.Clock.RunAsync();
