@@ -45,7 +45,7 @@ internal sealed class ClusterServices
     {
         JobStepKind.AddReplica or JobStepKind.RemoveReplica => new ReplicaPlan(goal, due).Next(),
         JobStepKind.Scrub => new ScrubPlan(goal, due).Next(),
-        JobStepKind.Restore => new ScrubPlan(goal, due).After(SnapshotPlans.Restore(goal)),
+        JobStepKind.Restore => new ScrubPlan(goal, due).After(SnapshotPlans.Restore(goal, due.Step)),
         JobStepKind.MoveVolume => NodePlans.MoveVolume(goal, due),
         JobStepKind.StepAside => NodePlans.StepAside(goal, due),
         _ => CatchUpPlan.Next(goal),

@@ -53,6 +53,9 @@ internal sealed record JobStep(JobStepKind Kind, string Volume)
     /// <summary>The disk of that node which gets the replica; null to choose one.</summary>
     public string? Disk { get; init; }
 
+    /// <summary>The restore that it is for. An older voter may forget it.</summary>
+    public RestoreRecord? Restore { get; init; }
+
     /// <summary>The new write quorum; 0 for a majority, or unchanged for a replacement.</summary>
     public int WriteQuorum { get; init; }
 
@@ -190,7 +193,7 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
             $" of {Phrase.And(volumes.Select(one => one.Name))} " +
             $"{(volumes[0].Filling is null ? "to" : "from")} " +
             Phrase.And(volumes.Select(one => one.Restore?.Title ?? "a snapshot")),
-        [.. volumes.Select(volume => new JobStep(JobStepKind.Restore, volume.Id))]);
+        [.. volumes.Select(one => new JobStep(JobStepKind.Restore, one.Id) { Restore = one.Restore })]);
 
     /// <summary>The job that resyncs the stale replicas of a detached volume.</summary>
     public static JobRecord CatchUp(VolumeRecord volume) =>
@@ -210,6 +213,6 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
         step => Steps.Any(own => own == step with
         {
             Incarnation = own.Incarnation, DropsSnapshots = own.DropsSnapshots,
-            IsLeavingLost = own.IsLeavingLost, Remaining = own.Remaining,
+            IsLeavingLost = own.IsLeavingLost, Remaining = own.Remaining, Restore = own.Restore,
         }));
 }

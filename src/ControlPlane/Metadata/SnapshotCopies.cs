@@ -59,7 +59,8 @@ internal static class SnapshotCopies
     /// <param name="isLost">Whether those copies cannot be read, so that only last ones count.</param>
     /// <param name="isAsked">Chooses among that node's copies.</param>
     public static string? ProblemOfLeaving(
-        ClusterState state, uint node, bool isLost, Func<VolumeRecord, CopyPlace, bool> isAsked)
+        ClusterState state, uint node, bool isLost, Func<VolumeRecord, CopyPlace, bool> isAsked,
+        Func<ReplicaRecord, bool>? counts = null)
     {
         (string Title, bool IsLast)[] needy =
         [
@@ -68,7 +69,7 @@ internal static class SnapshotCopies
                from snapshot in volume.Snapshots
                let leaving = snapshot.CopiesIn(state).Count(one => one.Node == node && isAsked(volume, one))
                let isLast = leaving == snapshot.CopiesIn(state).Count()
-               where leaving > 0 && (isLast || (!isLost && !snapshot.IsSafe(state, volume)))
+               where leaving > 0 && (isLast || (!isLost && !snapshot.IsSafe(state, volume, counts)))
                orderby isLast descending
                select ($"{volume.Name}@{snapshot.Name}", isLast),
         ];
@@ -87,9 +88,11 @@ internal static class SnapshotCopies
     /// Whether the files of a replica that has left its volume must stay for the sake of a manual snapshot.
     /// </summary>
     /// <param name="volume">Null if the metadata does not have it.</param>
-    public static bool IsStillNeeded(ClusterState state, VolumeRecord? volume, string snapshot) =>
+    public static bool IsStillNeeded(
+        ClusterState state, VolumeRecord? volume, string snapshot, Func<ReplicaRecord,
+        bool>? counts = null) =>
         volume?.AllSnapshots.FirstOrDefault(one => one.Id == snapshot) is not { } known ||
-        (!known.IsDeleted && !known.IsSafe(state, volume));
+        (!known.IsDeleted && !known.IsSafe(state, volume, counts));
 
     /// <summary>The refusal to use a snapshot without copies.</summary>
     public static string Lost(string title) =>

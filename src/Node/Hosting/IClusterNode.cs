@@ -4,6 +4,7 @@ using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Peers;
+using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
 
 namespace Ublk.Node.Hosting;
@@ -85,5 +86,5 @@ internal interface INodeStorage
 
     /// <summary>Closes a replica, and deletes its files and snapshots; or returns why they stay.</summary>
     Task<string?> RemoveAsync(
-        ReplicaName name, Func<ReplicaFilesFound, string?> reasonToKeep, bool sparesManual);
+        ReplicaName name, Func<ReplicaFilesFound, string?> reasonToKeep, Func<KeptCopy, bool> isNeeded);
 }

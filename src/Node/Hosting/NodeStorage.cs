@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
+using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -66,7 +67,7 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
         Replicas.DiskOf(name).IsReadable ? FilesAt(Replicas.ImageOf(name)) : null;
 
     public async Task<string?> RemoveAsync(
-        ReplicaName name, Func<ReplicaFilesFound, string?> reasonToKeep, bool sparesManual)
+        ReplicaName name, Func<ReplicaFilesFound, string?> reasonToKeep, Func<KeptCopy, bool> isNeeded)
     {
         NodeDisk disk = Replicas.DiskOf(name);
         if (disk.IsReadable && Replicas.Find(name) is null && !File.Exists(Replicas.ImageOf(name)))
@@ -89,7 +90,7 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
                 return reason;
             }
 
-            if (await node.Snapshots.RemoveAllAsync(name, image, sparesManual) is [_, ..] kept)
+            if (await node.Snapshots.RemoveAllAsync(name, image, isNeeded) is [_, ..] kept)
             {
                 return $"the replica has snapshots that have too few other copies: {string.Join(", ", kept)}";
             }

@@ -100,7 +100,7 @@ internal sealed class DiskService(
         {
             var there = state.Volumes.SelectMany(volume => volume.Replicas.Where(one => one.IsOn(id, name))
                 .Select(one => new ReplicaName(volume.Id, one.Id))).ToHashSet();
-            await GuardLeftCopiesAsync(state, node, name, cancellationToken);
+            await GuardLeftCopiesAsync(node, name, cancellationToken);
             await SnapshotInventory.GuardAsync(cluster, id, there.Contains, cancellationToken);
         }
 
@@ -116,18 +116,17 @@ internal sealed class DiskService(
         return await jobs.BeginAsync(job, cancellationToken);
     }
 
-    private async Task GuardLeftCopiesAsync(
-        ClusterState state, string node, string name, CancellationToken cancellationToken)
+    private async Task GuardLeftCopiesAsync(string node, string name, CancellationToken cancellationToken)
     {
-        NodeView view = await cluster.NodeAsync(node, cancellationToken);
+        ObservedCluster observed = await cluster.ReadAsync(cancellationToken);
+        NodeView view = observed.ViewOf(NodeIn(observed.State, node));
         bool isLost = !view.IsReachable || view.DiskOf(name)?.IsDead() == true;
-        SnapshotInventory.GuardLeftCopies(state, view.Id, isLost);
+        SnapshotInventory.GuardLeftCopies(observed, view.Id, isLost);
     }
 
     private async Task RemoveAsync(string node, string name, CancellationToken cancellationToken)
     {
-        ClusterState state = await cluster.Metadata.ReadAsync(cancellationToken);
-        await GuardLeftCopiesAsync(state, node, name, cancellationToken);
+        await GuardLeftCopiesAsync(node, name, cancellationToken);
         await cluster.UpdateNodeAsync(
             node, now => new SetDisks(now.Id, now.Version, [.. now.Disks.Except([DiskIn(now, name)])]),
             cancellationToken);

@@ -1,7 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Replication.Runtime;
+using Ublk.Node.Snapshots.Storage;
 
 namespace Ublk.Node.Operations;
 
@@ -27,21 +27,24 @@ internal sealed class ReplicaRemover(ClusterAccess cluster)
         }
 
         // The files are looked at again when they are closed. If the health matters only then, they stay.
-        bool isWhole = volume is not null && cluster.Node.Storage.FilesOf(name) is { } found &&
-            RemovalRules.DependsOnHealth(request, volume, found) &&
-            await IsWholeAsync(state, volume, cancellationToken);
-        return new PeerRemovalResponse(await cluster.Node.Storage.RemoveAsync(
-            name, files => RemovalRules.ReasonToKeep(request, volume, files, isWhole),
-            sparesManual: !request.DropsSnapshots && !RemovalRules.IsFinal(request, volume)));
-    }
-
-    private async Task<bool> IsWholeAsync(
-        ClusterState state, VolumeRecord volume, CancellationToken cancellationToken)
-    {
-        ObservedCluster observed = await cluster.ObserveAsync(
+        bool sparesCopies = !request.DropsSnapshots && !RemovalRules.IsFinal(request, volume);
+        bool looks = volume is not null && cluster.Node.Storage.FilesOf(name) is { } found &&
+            (RemovalRules.DependsOnHealth(request, volume, found) ||
+                (sparesCopies && volume.Snapshots.Any()));
+        ObservedCluster? observed = !looks ? null : await cluster.ObserveAsync(
             state, cluster.Metadata.Leader,
-            node => volume.Attachment?.Node == node.Id || volume.Replicas.Any(one => one.Node == node.Id),
+            node => volume!.Attachment?.Node == node.Id || volume.Replicas.Any(one => one.Node == node.Id),
             QueryTimeout.Long, cancellationToken);
-        return !volume.IsChanging && observed.ReplicasOf(volume).All(replica => replica.IsSound());
+        bool isWhole = volume is { IsChanging: false } &&
+            observed?.ReplicasOf(volume).All(replica => replica.IsSound()) == true;
+        return new PeerRemovalResponse(await cluster.Node.Storage.RemoveAsync(
+            name, files => RemovalRules.ReasonToKeep(request, volume, files, isWhole), IsNeeded));
+
+        // The metadata goes on listing the copies on a dead node or disk.
+        bool IsNeeded(KeptCopy copy) => sparesCopies && cluster.Metadata.State is var now &&
+            (!copy.Record.IsScheduled || now.Snapshot(copy.Key) is not null) &&
+            SnapshotCopies.IsStillNeeded(
+                now, now.VolumeWithId(name.Volume), copy.Key.Snapshot,
+                holder => observed?.ReachesDiskOf(holder) == true);
     }
 }

@@ -137,7 +137,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
 
         if (!request.DropSnapshots)
         {
-            SnapshotInventory.GuardLeftCopies(observed.State, id, isLost: observed.ReportOf(id) is null);
+            SnapshotInventory.GuardLeftCopies(observed, id, isLost: observed.ReportOf(id) is null);
             await SnapshotInventory.GuardAsync(cluster, id, _ => true, cancellationToken);
         }
 

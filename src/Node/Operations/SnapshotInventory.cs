@@ -103,7 +103,7 @@ internal sealed record SnapshotInventory(
     public static void GuardLeftFiles(ObservedCluster observed, uint node)
     {
         IReadOnlyList<string>? orphans = observed.ReportOf(node)?.Orphans;
-        GuardLeftCopies(observed.State, node, isLost: orphans is null);
+        GuardLeftCopies(observed, node, isLost: orphans is null);
         if (observed.State.Volumes.FirstOrDefault(IsInNeed) is { Name: var name })
         {
             throw new CommandException(ExitCode.Busy,
@@ -119,11 +119,12 @@ internal sealed record SnapshotInventory(
 
     /// <summary>Refuses to give up a node's disks while a replica has left a needed copy there.</summary>
     /// <param name="isLost">Whether the node or the disk is out of order.</param>
-    public static void GuardLeftCopies(ClusterState state, uint node, bool isLost)
+    public static void GuardLeftCopies(ObservedCluster observed, uint node, bool isLost)
     {
         if (SnapshotCopies.ProblemOfLeaving(
-            state, node, isLost,
-            (volume, place) => volume.Replicas.All(one => one.Id != place.Replica)) is { } problem)
+            observed.State, node, isLost,
+            (volume, place) => volume.Replicas.All(one => one.Id != place.Replica),
+            observed.ReachesDiskOf) is { } problem)
         {
             throw new CommandException(ExitCode.Busy, $"nothing was changed: {problem}");
         }

@@ -244,7 +244,8 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
         if (remark.Length > 0 && !isLacking && !_step.DropsSnapshots &&
             goal.Observed.ReportOf(leaving.Node) is not null && SnapshotCopies.ProblemOfLeaving(
                 goal.State, leaving.Node, _step.IsLeavingLost,
-                (owner, place) => owner.Id == _volume.Id && place.Replica == leaving.Id) is { } problem)
+                (owner, place) => owner.Id == _volume.Id && place.Replica == leaving.Id,
+                goal.Observed.ReachesDiskOf) is { } problem)
         {
             return new End($"replica {leaving.Id} has left, but {problem}", ExitCode.Busy);
         }

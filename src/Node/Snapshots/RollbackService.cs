@@ -57,10 +57,15 @@ internal sealed class RollbackService(
         IReadOnlyList<SnapshotView> undo =
             request.SkipsUndo || whole.Length == 0 ? [] : await KeepPresentAsync(whole, cancellationToken);
         await BeginAsync(parts, undo);
-        ClusterState state = _cluster.Metadata.State;
-        return await operations.Jobs.BeginAsync(
-            JobRecord.Restore([.. targets.Select(one => ClusterAccess.NewestOf(one.Volume, state))]),
-            CancellationToken.None);
+        return await operations.Jobs.BeginAsync(JobRecord.Restore([.. targets.Select(Asked)]), default);
+
+        // The job is for this rollback, even if another has replaced it already.
+        VolumeRecord Asked(FoundSnapshot target) => target.Volume with
+        {
+            Restore = parts.Select(part => part.Restore).Append(target.Volume.Restore)
+                .Prepend(_cluster.Metadata.State.VolumeWithId(target.Volume.Id)?.Restore)
+                .First(restore => restore?.Source == target.Key),
+        };
     }
 
     private async Task BeginAsync(Rollback[] parts, IReadOnlyList<SnapshotView> undo)

@@ -13,19 +13,26 @@ internal static class SnapshotPlans
     /// <summary>
     /// Keeps a volume's restore going, however long nodes are away: a part of it is useless.
     /// </summary>
-    public static Decision Restore(Goal goal)
+    public static Decision Restore(Goal goal, JobStep step)
     {
-        (VolumeRecord volume, RestoreRecord? first) = (goal.Volume, goal.Memory.First!.Restore);
-        if (volume.Restore is not { } restore || first is null)
+        VolumeRecord volume = goal.Volume;
+        if ((step.Restore ?? goal.Memory.First!.Restore) is not { } own)
         {
-            return new End(first is null ? "it has the contents of its snapshot"
-                : $"it has the contents of snapshot {first.Title}{WayBack(volume, first)}");
+            return new End("it has the contents of its snapshot");
         }
 
-        if (restore.Source != first.Source)
+        // Another rollback may have begun, and even ended, before this look.
+        RestoreRecord last =
+            volume.Restore ?? volume.Restored?.LastOrDefault(span => span.Epoch >= own.FirstEpoch)?.Restore ??
+                own;
+        if (last.Source != own.Source)
         {
-            return new End(
-                $"a rollback to snapshot {restore.Title} has taken this one's place", ExitCode.Busy);
+            return new End($"a rollback to snapshot {last.Title} has taken this one's place", ExitCode.Busy);
+        }
+
+        if (volume.Restore is not { } restore)
+        {
+            return new End($"it has the contents of snapshot {last.Title}{WayBack(volume, last)}");
         }
 
         if (restore.Problem is { } problem)

@@ -6,7 +6,8 @@ namespace Ublk.ControlSim;
 /// </summary>
 internal sealed class ContentsCheck(World world) : Check
 {
-    private readonly Dictionary<string, List<(long AtMs, Contents Contents)>> _states = new(StringComparer.Ordinal);
+    private readonly Dictionary<string,
+        List<(long AtMs, Contents Contents)>> _states = new(StringComparer.Ordinal);
     private readonly Dictionary<string, Contents> _cuts = new(StringComparer.Ordinal);
     private readonly Dictionary<SnapshotKey, ModelImage> _snapshots = [];
     private readonly HashSet<string> _unflushed = new(StringComparer.Ordinal);
@@ -25,7 +26,9 @@ internal sealed class ContentsCheck(World world) : Check
 
     public Contents At(string mark) => _cuts[mark];
 
-    /// <summary>Whether all these cuts show their volumes at one moment, and none before a given one.</summary>
+    /// <summary>
+    /// Whether all these cuts show their volumes at one moment, and none before a given one.
+    /// </summary>
     public bool AreOfOneMoment(IReadOnlyList<string> marks, long sinceMs)
     {
         bool WasHeld(string mark, long atMs) => _states[VolumeOf(mark)] is var states && states.Index().Any(
@@ -82,12 +85,14 @@ internal sealed class ContentsCheck(World world) : Check
             if (before.VolumeWithId(now.Id) is not { } old)
             {
                 RestoreRecord? original = ((CreateVolume)command).Original;
-                _states[now.Id] = [(world.NowMs, original is null ? default : _snapshots[original.Source].Contents)];
+                _states[now.Id] =
+                    [(world.NowMs, original is null ? default : _snapshots[original.Source].Contents)];
             }
             else if (!ReferenceEquals(old, now))
             {
                 Follow(cluster, old, now, command);
-                if (now is { Standing: VolumeStanding.Ready, Unavailability: null } || VolumeVerbs.IsUsed(now))
+                if (now is { Standing: VolumeStanding.Ready, Unavailability: null } ||
+                    VolumeVerbs.IsUsed(now))
                 {
                     RequireWhole(cluster, now);
                 }
@@ -152,7 +157,8 @@ internal sealed class ContentsCheck(World world) : Check
 
     private void RequireWhole(Cluster cluster, VolumeRecord volume)
     {
-        if (cluster.Truths[volume.Id] is { IsOpen: false, Stamps: var stamps } && Contents.Of(stamps) != Of(volume.Id))
+        if (cluster.Truths[volume.Id] is { IsOpen: false, Stamps: var stamps } &&
+            Contents.Of(stamps) != Of(volume.Id))
         {
             world.Fail("wrong contents", $"{volume.Name} has {Contents.Of(stamps)}, not {Of(volume.Id)}");
         }

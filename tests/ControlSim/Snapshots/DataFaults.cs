@@ -1,6 +1,8 @@
 namespace Ublk.ControlSim;
 
-/// <summary>Faults that matter to snapshots and restores, and that others would combine to only seldom.</summary>
+/// <summary>
+/// Faults that matter to snapshots and restores, and that others would combine to only seldom.
+/// </summary>
 internal static class DataFaults
 {
     private const long ReserveBytes = ModelDisk.TotalBytes / 8, MarginBytes = 4 << 20;
@@ -66,7 +68,8 @@ internal static class DataFaults
     private static Action Crowd(Cluster cluster, int leastBlocks)
     {
         Random random = cluster.World.Random;
-        long freeBytes = ReserveBytes + (random.OneIn(3) ? MarginBytes : 0) + (random.Next(leastBlocks, 4) * Block.Bytes);
+        long freeBytes =
+            ReserveBytes + (random.OneIn(3) ? MarginBytes : 0) + (random.Next(leastBlocks, 4) * Block.Bytes);
         List<ModelDisk> disks = [.. cluster.Hosts.SelectMany(host => host.Disks)];
         disks.ForEach(disk => disk.ForeignBytes = ModelDisk.TotalBytes - disk.UsedBytes - freeBytes);
         return () => disks.ForEach(disk => disk.ForeignBytes = 0);

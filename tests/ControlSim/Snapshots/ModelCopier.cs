@@ -26,7 +26,8 @@ internal sealed class ModelCopier(Daemon daemon) : ICopyMaker
     public async Task FetchAsync(VolumeRecord volume, CopyAction.Fetch fetch, CancellationToken ending)
     {
         ModelReplica Replica() =>
-            daemon.Storage.Find(new(volume.Id, fetch.Replica)) ?? throw new IOException("the replica was removed");
+            daemon.Storage.Find(new(volume.Id, fetch.Replica)) ??
+                throw new IOException("the replica was removed");
 
         var key = new SnapshotKey(volume.Id, fetch.Snapshot.Id);
         Block?[] read = await ReadOthersAsync(key, fetch.Replica);
@@ -57,7 +58,8 @@ internal sealed class ModelCopier(Daemon daemon) : ICopyMaker
     {
         try
         {
-            Block?[] right = image.IsSound ? [] : await ReadOthersAsync(image.Kept!.Key, image.Replica.Name.Replica);
+            Block?[] right =
+                image.IsSound ? [] : await ReadOthersAsync(image.Kept!.Key, image.Replica.Name.Replica);
             image.Blocks = [.. image.Blocks.Select((block, at) => image.IsSoundAt(at) ? block : right[at])];
         }
         catch (CommandException)
@@ -68,7 +70,8 @@ internal sealed class ModelCopier(Daemon daemon) : ICopyMaker
 
     private async Task<Block?[]> ReadOthersAsync(SnapshotKey key, uint replica)
     {
-        await using var others = new ReplicatedImage(daemon.Rpcs, daemon.Log.State, daemon.Host.Id, key, replica);
+        await using var others =
+            new ReplicatedImage(daemon.Rpcs, daemon.Log.State, daemon.Host.Id, key, replica);
         byte[] bytes = new byte[Block.Most * Block.Bytes];
         await others.ReadAsync(0, bytes.AsMemory(0, (int)others.SizeBytes), CancellationToken.None);
         return BlockBytes.Decode(bytes);

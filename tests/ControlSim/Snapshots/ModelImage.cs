@@ -25,7 +25,8 @@ internal readonly record struct Contents(UInt128 Packed)
 /// <summary>Blocks as the product sees them: a number, and then zeros.</summary>
 internal static class BlockBytes
 {
-    public static long Value(this Block? block) => block is { IsRotten: true } ? -block.Stamp : block?.Stamp ?? 0;
+    public static long Value(this Block? block) =>
+        block is { IsRotten: true } ? -block.Stamp : block?.Stamp ?? 0;
 
     public static byte[] Encode(IReadOnlyList<Block?> blocks)
     {
@@ -53,7 +54,9 @@ internal static class BlockBytes
         Block.Bytes * file.Where((block, at) => block is not null && block != other[at]).Count();
 }
 
-/// <summary>A cut of a replica, which may be saved beside it, and then kept as a copy of a snapshot.</summary>
+/// <summary>
+/// A cut of a replica, which may be saved beside it, and then kept as a copy of a snapshot.
+/// </summary>
 internal sealed record ModelImage(string Id, ModelReplica Replica)
 {
     private readonly StreamPoint[] _written = [.. Replica.Written];

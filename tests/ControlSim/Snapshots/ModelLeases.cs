@@ -67,7 +67,8 @@ internal sealed class ModelLeases(Daemon daemon)
         _ = Renewed(lease.Id);
         Expire();
         ModelImage image = lease.Image;
-        return new(lease.Id, lease.Cut is null ? default : image.Point, image.SizeBytes, Block.Bytes, image.Mark);
+        return new(
+            lease.Id, lease.Cut is null ? default : image.Point, image.SizeBytes, Block.Bytes, image.Mark);
 
         void Expire()
         {
@@ -91,7 +92,8 @@ internal sealed class ModelLeases(Daemon daemon)
         await daemon.Time.DelayAsync(World.Random.OneIn(12) ? 250 : 0);
         await Store.RequireAsync(replica.Disk);
         if (replica is not { IsOpen: true, IsWhole: true } || !replica.Disk.Replicas.Contains(replica) ||
-            replica.Position.Epoch != request.After.Epoch || replica.Position.Sequence < request.After.Sequence)
+            replica.Position.Epoch != request.After.Epoch ||
+            replica.Position.Sequence < request.After.Sequence)
         {
             throw new SnapshotException("the replica is not in sync with that writer");
         }
@@ -137,7 +139,8 @@ internal sealed class ModelLeases(Daemon daemon)
         image.Blocks = [.. image.Blocks.Select(block => image.Disk.SharesBlocks ? block : block?.Copy())];
         if (image.Blocks.BytesBeyond(image.Replica.Blocks) >= Store.QuotaOf(image.Disk).AvailableBytes)
         {
-            throw new CommandException(ExitCode.Failure, $"node {Store.NodeName} has no space for the snapshot");
+            throw new CommandException(
+                ExitCode.Failure, $"node {Store.NodeName} has no space for the snapshot");
         }
 
         image.Sums = [.. image.Blocks.Select(BlockBytes.Value)];
@@ -147,7 +150,8 @@ internal sealed class ModelLeases(Daemon daemon)
     private async Task<StoredSnapshot> KeepAsync(PeerKeepRequest request)
     {
         await Store.RequireAsync(Renewed(request.Id).Image.Disk);
-        if (Renewed(request.Id) is not { Saving.IsCompletedSuccessfully: true, Cut: { } cut, Image: var image })
+        if (Renewed(request.Id)
+            is not { Saving.IsCompletedSuccessfully: true, Cut: { } cut, Image: var image })
         {
             throw new CommandException(ExitCode.Busy, "the cut is not saved");
         }

@@ -21,7 +21,8 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
     public IEnumerable<ModelImage> Images => daemon.Storage.Disks.Where(Load)
         .SelectMany(disk => disk.Images).Where(image => image.Kept is not null);
 
-    public KeptCopy[] Copies => daemon.Cluster.FirstCut.Task.IsCompleted ? [.. Images.Select(one => one.Kept!)] : [];
+    public KeptCopy[] Copies =>
+        daemon.Cluster.FirstCut.Task.IsCompleted ? [.. Images.Select(one => one.Kept!)] : [];
 
     public Task Changed => _changed.Next;
 
@@ -29,7 +30,8 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
 
     public void Map(RpcRoutes routes)
     {
-        var reconciler = new CopyReconciler(this, Copier, daemon.Log, daemon.Log.Levels, daemon.Host.Id, daemon.Time);
+        var reconciler =
+            new CopyReconciler(this, Copier, daemon.Log, daemon.Log.Levels, daemon.Host.Id, daemon.Time);
         Leases.Map(routes);
         Copier.Map(routes);
         WriterSide.MapCuts(routes, volume => daemon.Served(volume.Name, volume.Id), daemon.Log);
@@ -89,10 +91,10 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
     }
 
     /// <summary>Deletes the copies beside a replica; false if one is needed, so that all stay.</summary>
-    public bool TryRemoveAll(ModelReplica replica, bool sparesManual)
+    public bool TryRemoveAll(ModelReplica replica, Func<KeptCopy, bool> isNeeded)
     {
         ModelImage[] beside = [.. Images.Where(one => one.Replica == replica)];
-        if (sparesManual && beside.Any(one => one.Kept!.IsStillNeededIn(State)))
+        if (beside.Any(one => isNeeded(one.Kept!)))
         {
             return false;
         }
@@ -176,7 +178,8 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
         await daemon.Time.DelayAsync(20);
         while (!disk.IsLost && QuotaOf(disk) is { Victim: not null } quota)
         {
-            if (disk.Works && SnapshotWatch.VictimOf(quota, Copies, State, daemon.Time.GetUtcNow()) is { } victim)
+            if (disk.Works &&
+                SnapshotWatch.VictimOf(quota, Copies, State, daemon.Time.GetUtcNow()) is { } victim)
             {
                 Drop(disk.Images.First(one => one.Id == victim.Id), "was dropped as", victim.Use);
             }
@@ -213,7 +216,8 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
 
     private SnapshotStoreReport ReportOf(string? volume)
     {
-        ReplicaRecord? own = State.VolumeWithId(volume)?.Replicas.FirstOrDefault(one => one.Node == daemon.Host.Id);
+        ReplicaRecord? own =
+            State.VolumeWithId(volume)?.Replicas.FirstOrDefault(one => one.Node == daemon.Host.Id);
         SnapshotQuota quota = QuotaOf(daemon.Host.Disk(own?.Disk ?? DiskRecord.FirstName));
         return new SnapshotStoreReport(
             [.. Images.Where(one => volume is null || one.Replica.Name.Volume == volume).Select(ReportOf)],
@@ -223,13 +227,15 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
     private ReplicaSpace SpaceOf(PeerSpaceQuery query)
     {
         ModelReplica? replica = daemon.Storage.Find(query.Replica);
-        if ((query.Disk is null ? replica?.Disk : daemon.Host.Disk(query.Disk)) is not { IsReadable: true } disk)
+        if ((query.Disk is null ? replica?.Disk : daemon.Host.Disk(query.Disk))
+            is not { IsReadable: true } disk)
         {
             throw new CommandException(ExitCode.Busy, $"the disk on node {NodeName} is not available");
         }
 
         ReplicaSpace space = SpaceSurvey.SpaceOf(query.Replica, $"{disk}", QuotaOf(disk), Copies, State);
-        if (Images.FirstOrDefault(one => one.Kept!.Key == query.Source && one.Replica == replica) is not { } source)
+        if (Images.FirstOrDefault(one => one.Kept!.Key == query.Source && one.Replica == replica)
+            is not { } source)
         {
             return space;
         }
@@ -237,7 +243,8 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
         Block?[] present = source.Replica.Blocks;
         long replaced = present.BytesBeyond(source.Blocks);
         long written = Block.Bytes * source.Blocks
-            .Where((block, at) => block is not null && block != present[at] && !disk.IsOwned(present[at])).Count();
+            .Where((block, at) => block is not null && block != present[at] && !disk.IsOwned(present[at]))
+                .Count();
         SpaceCost cost = (query.KeepsPresent, space.SharesBlocks) switch
         {
             (true, true) => new(source.Blocks.BytesBeyond(present), replaced),

@@ -1,6 +1,8 @@
 namespace Ublk.ControlSim;
 
-/// <summary>The commands for schedules. Backups are child processes, so theirs are stored but not run.</summary>
+/// <summary>
+/// The commands for schedules. Backups are child processes, so theirs are stored but not run.
+/// </summary>
 internal static class ScheduleVerbs
 {
     private const long HourMs = 3_600_000;
@@ -12,7 +14,8 @@ internal static class ScheduleVerbs
         new("schedule set", 2, SetOwnAsync),
         new("schedule set --name", 2, SetNamedAsync),
         new("schedule clear", 2, step => step.ChangeAsync(
-            SnapshotApi.UnscheduleSnapshots.For(step.Name), Nothing.Value, now => now.SnapshotSchedule is null)),
+            SnapshotApi.UnscheduleSnapshots.For(step.Name), Nothing.Value,
+            now => now.SnapshotSchedule is null)),
         new("schedule clear --name", 2, step => step.AchieveAsync(
             SnapshotApi.DeleteSnapshotSchedule.For("gold"), Nothing.Value,
             state => state.Schedules.All(one => one.Snapshots is null))),
@@ -32,10 +35,12 @@ internal static class ScheduleVerbs
         ? new(Hourly: step.Random.Next(1, 3)) : new(step.Random.Next(2), Daily: step.Random.Next(1, 4));
 
     private static Task SetOwnAsync(Step step) => step.ChangeAsync(
-        SnapshotApi.ScheduleSnapshots.For(step.Name), AnyRules(step), now => now.SnapshotSchedule is not null);
+        SnapshotApi.ScheduleSnapshots.For(step.Name), AnyRules(step),
+        now => now.SnapshotSchedule is not null);
 
     private static Task SetNamedAsync(Step step) => step.CallAsync(
-        SnapshotApi.SetSnapshotSchedule.For("gold"), new() { Volumes = [step.Name], Snapshots = AnyRules(step) });
+        SnapshotApi.SetSnapshotSchedule.For("gold"),
+        new() { Volumes = [step.Name], Snapshots = AnyRules(step) });
 
     // Only the calendar moves.
     private static Task PassAsync(Step step)
@@ -50,9 +55,11 @@ internal static class ScheduleVerbs
         await step.ChangeAsync(
             SnapshotApi.ScheduleBackups.For(step.Name), s_backups, now => now.BackupSchedule is not null);
         _ = await step.CallAsync(
-            SnapshotApi.SetBackupSchedule.For("nightly"), new() { Volumes = [step.Name], Backups = s_backups });
+            SnapshotApi.SetBackupSchedule.For("nightly"),
+            new() { Volumes = [step.Name], Backups = s_backups });
         await step.ChangeAsync(
-            SnapshotApi.RecordBackup.For(step.Name), new() { Repository = s_backups.Repository, Backup = "first" },
+            SnapshotApi.RecordBackup.For(step.Name),
+            new() { Repository = s_backups.Repository, Backup = "first" },
             now => now.Backups?.LastGood is not null);
         _ = await step.CallAsync(SnapshotApi.DeleteBackupSchedule.For("nightly"));
         _ = await step.CallAsync(SnapshotApi.UnscheduleBackups.For(step.Name));

@@ -30,7 +30,8 @@ internal sealed class SnapshotCheck(World world) : Check
     public void Confirm(Step step, SnapshotView view)
     {
         (SnapshotKey key, Known known) = _known.Last(
-            one => (one.Value.Record.Name, one.Value.Record.Mark, one.Value.Record.TakenAt) == (view.Name, view.Mark, view.TakenAt));
+            one => (one.Value.Record.Name, one.Value.Record.Mark, one.Value.Record.TakenAt) == (view.Name,
+                view.Mark, view.TakenAt));
         known.IsConfirmed = true;
         if (view.State == SnapshotState.Safe && known.CopiesMade < NeededBy(key, step.States))
         {
@@ -58,14 +59,16 @@ internal sealed class SnapshotCheck(World world) : Check
     // Space that a fault takes after the writes were admitted is not their doing. An older node admits all.
     public override void OnWritten(ModelAttachment attachment)
     {
-        foreach (ModelDisk disk in attachment.Writer!.Stream.Select(one => one.Disk).Where(one => one.Images.Count > 0))
+        foreach (ModelDisk disk in attachment.Writer!.Stream.Select(one => one.Disk)
+            .Where(one => one.Images.Count > 0))
         {
             ModelStore store = disk.Host.Daemon!.Store;
             if (attachment.HasFrontend)
             {
                 _ = _filledByOwnWrites.Remove(disk);
             }
-            else if (IsCalmSince(attachment.Served.SinceMs) && disk.Host.Level >= ClusterRules.SafeguardsLevel &&
+            else if (IsCalmSince(attachment.Served.SinceMs) &&
+                disk.Host.Level >= ClusterRules.SafeguardsLevel &&
                 !store.Pressed.Contains(disk) && store.QuotaOf(disk).IsDiskFull)
             {
                 _ = _filledByOwnWrites.Add(disk);
@@ -85,8 +88,10 @@ internal sealed class SnapshotCheck(World world) : Check
 
         if (rank is null)
         {
-            int left = cluster.CopiesOf(key).Count(one => !one.Disk.IsLost || IsNews(_thereAtMs.GetValueOrDefault(one.Disk)));
-            if (copy.IsSound && left + known.DropsMs.Count(IsNews) < NeededBy(key, cluster.States.TakeLast(4)))
+            int left = cluster.CopiesOf(key)
+                .Count(one => !one.Disk.IsLost || IsNews(_thereAtMs.GetValueOrDefault(one.Disk)));
+            if (copy.IsSound && left +
+                known.DropsMs.Count(IsNews) < NeededBy(key, cluster.States.TakeLast(4)))
             {
                 world.Fail("snapshot's copy given up", $"{copy} was deleted, which leaves {left}");
             }
@@ -125,7 +130,8 @@ internal sealed class SnapshotCheck(World world) : Check
                 }
 
                 break;
-            case ReportCopies report when report.Gone.SelectMany(id => cluster.CopiesOf(new(report.Owner, id)))
+            case ReportCopies report when report.Gone.SelectMany(
+                id => cluster.CopiesOf(new(report.Owner, id)))
                 .FirstOrDefault(one => one.Replica.Name.Replica == report.Place.Replica && one.Disk.IsPulled)
                 is { } copy:
                 world.Fail("copy forgotten", $"{copy} is reported as gone");
@@ -154,7 +160,8 @@ internal sealed class SnapshotCheck(World world) : Check
     // A restore waits for what is lost until an operator ends it.
     public override Task RemedyAsync(Step step) => Task.WhenAll(
         from volume in step.State.Volumes
-        where volume.Restore is { Problem: null } restore && (ProgressCheck.IsBeyondHelp(step.Cluster, volume) ||
+        where volume.Restore is { Problem: null } restore &&
+            (ProgressCheck.IsBeyondHelp(step.Cluster, volume) ||
             !step.Cluster.CopiesOf(restore.Source).Any(IsReadable))
         from job in step.State.Jobs
         where job.Steps.Any(one => one.Volume == volume.Id)
@@ -162,9 +169,11 @@ internal sealed class SnapshotCheck(World world) : Check
 
     public override async Task FinishAsync(Step step)
     {
-        foreach (SnapshotView view in _known.Count == 0 ? [] : (await step.CallAsync(SnapshotApi.Snapshots)).Snapshots)
+        foreach (SnapshotView view in _known.Count == 0
+            ? [] : (await step.CallAsync(SnapshotApi.Snapshots)).Snapshots)
         {
-            if (view.State == SnapshotState.Safe && step.State.Volume(view.Volume) is { Standing: VolumeStanding.Ready } volume &&
+            if (view.State == SnapshotState.Safe &&
+                step.State.Volume(view.Volume) is { Standing: VolumeStanding.Ready } volume &&
                 volume.Snapshots.FirstOrDefault(one => one.TakenAt == view.TakenAt) is { } snapshot &&
                 new SnapshotKey(volume.Id, snapshot.Id) is var key && !_known[key].DropsMs.Exists(IsNews) &&
                 step.Cluster.CopiesOf(key).Count(one => !one.Disk.IsLost) < NeededBy(key, step.States))
@@ -189,7 +198,8 @@ internal sealed class SnapshotCheck(World world) : Check
         }
 
         Known known = _known[key];
-        if (known.IsDeleted && state.VolumeWithId(key.Volume)!.Replicas.Select(CopyPlace.Of).Any(record.Copies.Contains))
+        if (known.IsDeleted &&
+            state.VolumeWithId(key.Volume)!.Replicas.Select(CopyPlace.Of).Any(record.Copies.Contains))
         {
             world.Fail("snapshot returns", $"{record.Name} is recorded again after its deletion");
         }
@@ -200,7 +210,8 @@ internal sealed class SnapshotCheck(World world) : Check
     private bool MayDelete(Cluster cluster, SnapshotKey key, SnapshotRecord snapshot)
     {
         if (cluster.State.Volumes.Any(
-            one => one is { Standing: VolumeStanding.Ready, Restore.Problem: null } && one.Restore.Source == key))
+            one => one is { Standing: VolumeStanding.Ready, Restore.Problem: null } &&
+                one.Restore.Source == key))
         {
             return false;
         }
@@ -223,12 +234,14 @@ internal sealed class SnapshotCheck(World world) : Check
     // A rule keeps the first snapshot of each period, until it has those of enough later periods.
     private bool HasReleased(Cluster cluster, string volume, RetentionRule rule, ScheduledSnapshot snapshot)
     {
-        int count = cluster.States.SelectMany(state => state.VolumeWithId(volume)?.RetentionRules(state) ?? [])
+        int count =
+            cluster.States.SelectMany(state => state.VolumeWithId(volume)?.RetentionRules(state) ?? [])
             .Where(rule.Is).Min(one => one.Count);
         IEnumerable<ScheduledSnapshot> taken = ScheduledSnapshot.Among(
             _known.Where(one => one.Key.Volume == volume).Select(one => one.Value.Record));
         return !taken.Where(one => one.Rules is [] || one.Rules.Any(rule.Is)).OrderBy(one => one.At)
-            .DistinctBy(one => rule.Period.StartOf(one.At)).TakeLast(count).Any(one => one.Name == snapshot.Name);
+            .DistinctBy(one => rule.Period.StartOf(one.At)).TakeLast(count)
+                .Any(one => one.Name == snapshot.Name);
     }
 
     private string? WorkLeft(Cluster cluster, VolumeRecord volume, SnapshotKey key)
@@ -240,7 +253,8 @@ internal sealed class SnapshotCheck(World world) : Check
             return copies is [] ? null : "copy stays without a record";
         }
 
-        bool IsListed(ModelReplica replica) => record.Copies.Any(place => place.Replica == replica.Name.Replica);
+        bool IsListed(ModelReplica replica) =>
+            record.Copies.Any(place => place.Replica == replica.Name.Replica);
         if (group.Any(replica => IsListed(replica) != copies.Any(one => one.Replica == replica)))
         {
             return "copies are listed wrongly";

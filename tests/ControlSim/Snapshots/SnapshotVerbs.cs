@@ -10,7 +10,8 @@ internal static class SnapshotVerbs
         new("attach and write", 2, WriteAsync),
         new("rollback", 5, RollBackAsync),
         new("snapshot", 4, step => TakeAsync(step, [step.Name])),
-        new("snapshot of a group", 2, step => TakeAsync(step, [.. step.State.Volumes.Select(one => one.Name)])),
+        new("snapshot of a group", 2, step =>
+            TakeAsync(step, [.. step.State.Volumes.Select(one => one.Name)])),
         new("snapshot delete", 2, DeleteAsync),
         new("read", 1, ReadAsync),
         new("clone", 2, CloneAsync),
@@ -89,7 +90,8 @@ internal static class SnapshotVerbs
         int Count(VolumeRecord volume) => volume.Snapshots.Count(one => one.Name == name);
         _ = step.World.Check<SnapshotCheck>().Unwanted.Add(name);
         return step.ChangeAsync(
-            SnapshotApi.DeleteSnapshot.For(step.Name, name), Nothing.Value, now => Count(now) < Count(step.Volume));
+            SnapshotApi.DeleteSnapshot.For(step.Name, name), Nothing.Value,
+            now => Count(now) < Count(step.Volume));
     }
 
     private static async Task ReadAsync(Step step)
@@ -104,7 +106,8 @@ internal static class SnapshotVerbs
         byte[] bytes = await step.CallAsync(DataApi.ReadBytes.For(reading.Id, 0, reading.SizeBytes));
         if (Contents.Of(BlockBytes.Decode(bytes)) != step.World.Check<ContentsCheck>().At(reading.Mark))
         {
-            step.World.Fail("wrong bytes read", $"a reading of {step.Name} does not have the bytes of its mark");
+            step.World.Fail(
+                "wrong bytes read", $"a reading of {step.Name} does not have the bytes of its mark");
         }
 
         _ = await step.CallAsync(DataApi.CloseReading.For(reading.Id));
@@ -114,13 +117,15 @@ internal static class SnapshotVerbs
     {
         string name = AnySnapshot(step).Name;
         string[] volumes = [.. step.State.Volumes
-            .Where(one => one.Id == step.Volume.Id || (one.Snapshot(name) is not null && step.Random.OneIn(3)))
+            .Where(
+                one => one.Id == step.Volume.Id || (one.Snapshot(name) is not null && step.Random.OneIn(3)))
             .Select(one => one.Name)];
         await DetachAsync(step, volumes);
         DataFaults.MayCrowd(step);
         (int first, long beganMs) = (step.Cluster.States.Count - 1, step.World.NowMs);
         IEnumerable<VolumeRecord> Records() =>
-            step.Cluster.States.Skip(first).SelectMany(state => state.Volumes).Where(one => volumes.Contains(one.Name));
+            step.Cluster.States.Skip(first).SelectMany(state => state.Volumes)
+                .Where(one => volumes.Contains(one.Name));
 
         try
         {
@@ -150,7 +155,8 @@ internal static class SnapshotVerbs
         DataFaults.MayCrowd(step);
         return step.CallAsync(VolumeApi.CreateVolume, new()
         {
-            Name = VolumeVerbs.FreeName(step), From = $"{step.Name}@{source.Name}", SizeBytes = source.SizeBytes,
+            Name = VolumeVerbs.FreeName(step), From = $"{step.Name}@{source.Name}",
+                SizeBytes = source.SizeBytes,
             Replicas = step.Random.Next(1, 4),
         });
     }
@@ -166,7 +172,8 @@ internal static class SnapshotVerbs
         try
         {
             _ = await step.CallAsync(DataApi.BeginFill.For(volume.Name), new(volume.Id));
-            _ = await step.CallAsync(DataApi.FillBytes.For(volume.Name, volume.Id, 0), BlockBytes.Encode(blocks));
+            _ = await step.CallAsync(
+                DataApi.FillBytes.For(volume.Name, volume.Id, 0), BlockBytes.Encode(blocks));
             _ = await step.CallAsync(DataApi.EndFill.For(volume.Name, volume.Id));
         }
         catch (CommandException)

@@ -48,7 +48,8 @@ internal sealed class StandbyCheck(World world) : Check
                 if (!Contents.AreOfOneMoment(
                     [.. end.Common.Select(one => one.OtherMark)], _hasClockStepped ? 0 : world.NowMs - ageMs))
                 {
-                    world.Fail("point of no moment", $"the sources did not hold {end.Point.Name} at its time");
+                    world.Fail(
+                        "point of no moment", $"the sources did not hold {end.Point.Name} at its time");
                 }
 
                 break;
@@ -56,7 +57,8 @@ internal sealed class StandbyCheck(World world) : Check
                 NoteDemoted(cluster.Other.State);
                 foreach (StandbyMember member in Former(promote.Standby).Members)
                 {
-                    _lossOfPromotion[member.Volume] = LossOf(member, cluster.State.VolumeWithId(member.Volume)!);
+                    _lossOfPromotion[member.Volume] =
+                        LossOf(member, cluster.State.VolumeWithId(member.Volume)!);
                 }
 
                 break;
@@ -66,11 +68,14 @@ internal sealed class StandbyCheck(World world) : Check
     public override IEnumerable<Failure> Unsettled(Cluster cluster) =>
         from standby in cluster.State.Standbys
         where standby.IsSwitching || (standby.Members.All(member => CanFollow(cluster, member)) &&
-            _receivedAtMs.GetValueOrDefault(standby.Members[0].Volume) <= world.Check<SnapshotCheck>().LastFaultMs)
-        select new Failure(standby.IsSwitching ? "switch never ends" : "standby never follows", $"{standby.Problem}");
+            _receivedAtMs.GetValueOrDefault(standby.Members[0].Volume) <= world.Check<SnapshotCheck>()
+                .LastFaultMs)
+        select new Failure(
+            standby.IsSwitching ? "switch never ends" : "standby never follows", $"{standby.Problem}");
 
     private static bool CanFollow(Cluster cluster, StandbyMember member) =>
-        cluster.Other.State.VolumeWithId(member.Source) is { Standing: VolumeStanding.Ready, Unavailability: null } source &&
+        cluster.Other.State.VolumeWithId(member.Source)
+            is { Standing: VolumeStanding.Ready, Unavailability: null } source &&
         (source.Successor ?? member.Volume) == member.Volume && cluster.SnapshotRoom.Bytes is null &&
         IsSound(cluster.Other, source) && IsSound(cluster, cluster.State.VolumeWithId(member.Volume)!);
 
@@ -87,7 +92,8 @@ internal sealed class StandbyCheck(World world) : Check
         }
     }
 
-    // No cluster can know the other's present, so it is enough that it was true after the last round's writes.
+    // No cluster can know the other's present, so it is enough that it was true after the last round's
+    // writes.
     private string? LossOf(StandbyMember member, VolumeRecord volume)
     {
         long sinceMs = _flushedAtMs.GetValueOrDefault(volume.Id);
@@ -107,7 +113,8 @@ internal sealed class StandbyCheck(World world) : Check
         foreach (VolumeRecord volume in volumes.Where(
             one => one.Snapshots.All(snapshot => Contents.At(snapshot.Mark) != Contents.Of(one.Id))))
         {
-            world.Fail("overwritten without a snapshot", $"nothing keeps {Contents.Of(volume.Id)} of {volume.Name}");
+            world.Fail(
+                "overwritten without a snapshot", $"nothing keeps {Contents.Of(volume.Id)} of {volume.Name}");
         }
     }
 }

@@ -12,14 +12,17 @@ internal static class StandbyVerbs
         new("standby promote", 4, Where(SiteRole.Standby, SwitchAsync)),
         new("standby promote --force", 2, Where(SiteRole.Standby, ForceAsync)),
         new("standby delete", 1, Where(SiteRole.Standby, step => step.AchieveAsync(
-            StandbyApi.DeleteStandby.For(step.Name), Nothing.Value, state => state.Volume(step.Name) is null))),
+            StandbyApi.DeleteStandby.For(step.Name), Nothing.Value,
+            state => state.Volume(step.Name) is null))),
         new("call a switch off", 1, Where(SiteRole.Standby, step => InterruptAsync(
             step, () => step.CallAsync(StandbyApi.CancelSwitch.For(step.Name))))),
         new("take the source back", 2, Where(SiteRole.Standby, step => InterruptAsync(
             step, () => Where(SiteRole.Demoted, ForceAsync)(step)))),
     ];
 
-    /// <summary>Lets the second cluster follow, and sometimes take over, so that there is a way back.</summary>
+    /// <summary>
+    /// Lets the second cluster follow, and sometimes take over, so that there is a way back.
+    /// </summary>
     public static async Task PrepareAsync(Step step)
     {
         if (step.Random.OneIn(3))
@@ -29,7 +32,8 @@ internal static class StandbyVerbs
 
         Step there = StepIn(step.Cluster.Other, step);
         await CreateAsync(there, mayCrowd: false);
-        for (int left = step.Random.OneIn(8) ? 0 : 100; left > 0 && there.State.Standbys[0].Point is null; left--)
+        for (int left =
+            step.Random.OneIn(8) ? 0 : 100; left > 0 && there.State.Standbys[0].Point is null; left--)
         {
             await step.World.Time.DelayAsync(200);
         }
@@ -40,7 +44,8 @@ internal static class StandbyVerbs
             await SnapshotVerbs.WriteAsync(StepIn(there.Cluster, step));
             if (step.Random.OneIn(3))
             {
-                _ = await there.CallAsync(VolumeApi.CreateVolume, new() { Name = "log", SizeBytes = 4 * Block.Bytes });
+                _ = await there.CallAsync(
+                    VolumeApi.CreateVolume, new() { Name = "log", SizeBytes = 4 * Block.Bytes });
             }
         }
 
@@ -71,7 +76,8 @@ internal static class StandbyVerbs
 
         _ = await step.CallAsync(StandbyApi.CreateStandby, new()
         {
-            Volumes = names, Sources = sources, Access = "{}", EverySeconds = step.Random.Pick([1, 5, 10, 10]),
+            Volumes = names, Sources = sources, Access = "{}",
+                EverySeconds = step.Random.Pick([1, 5, 10, 10]),
             Keep = step.Random.Next(1, 3), KeepHourly = 0, Replicas = step.Random.Next(3),
         });
     }
@@ -79,14 +85,16 @@ internal static class StandbyVerbs
     private static async Task SwitchAsync(Step step)
     {
         StandbyRecord standby = step.State.StandbyOf(step.Volume.Id)!;
-        await SnapshotVerbs.DetachAsync(StepIn(step.Cluster.Other, step), standby.Members.Select(one => one.SourceName));
+        await SnapshotVerbs.DetachAsync(
+            StepIn(step.Cluster.Other, step), standby.Members.Select(one => one.SourceName));
         _ = await step.CallAsync(StandbyApi.PromoteStandby.For(step.Name), new());
         step.World.Check<StandbyCheck>().RequireNothingLost(step);
     }
 
     private static async Task ForceAsync(Step step)
     {
-        if (await step.CallAsync(StandbyApi.PromoteStandby.For(step.Name), new(IsForced: true)) is { Job: { } job })
+        if (await step.CallAsync(StandbyApi.PromoteStandby.For(step.Name), new(IsForced: true))
+            is { Job: { } job })
         {
             await step.AwaitAsync(job);
         }

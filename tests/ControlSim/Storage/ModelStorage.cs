@@ -1,4 +1,5 @@
 using Ublk.Node.Hosting;
+using Ublk.Node.Snapshots.Storage;
 using Ublk.Replication.Runtime;
 
 namespace Ublk.ControlSim;
@@ -68,7 +69,7 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
         Find(name) is { Disk.IsReadable: false } ? null : new(Find(name)?.Incarnation);
 
     public async Task<string?> RemoveAsync(
-        ReplicaName name, Func<ReplicaFilesFound, string?> reasonToKeep, bool sparesManual)
+        ReplicaName name, Func<ReplicaFilesFound, string?> reasonToKeep, Func<KeptCopy, bool> isNeeded)
     {
         ModelDisk? disk = Find(name)?.Disk ?? Disks.FirstOrDefault(one => !one.IsReadable);
         if (disk is not null && !await AnswersAsync(disk))
@@ -86,7 +87,7 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
             return reason;
         }
 
-        if (!daemon.Store.TryRemoveAll(replica, sparesManual))
+        if (!daemon.Store.TryRemoveAll(replica, isNeeded))
         {
             return "the replica has snapshots that have too few other copies";
         }

@@ -55,11 +55,13 @@ internal sealed class StoreContract(IClusterNode asker, TimeProvider time)
         await CommitAsync(new CreateVolume(_volume.Name, _volume.Id, SizeBytes, BlockBytes, 2, places));
         foreach (ReplicaRecord replica in Volume.Replicas)
         {
-            _ = await AskAsync(NodeRpcs.MakeReplica, ClusterAccess.PeerRequestOf(Volume, replica, true), replica.Node);
+            _ = await AskAsync(
+                NodeRpcs.MakeReplica, ClusterAccess.PeerRequestOf(Volume, replica, true), replica.Node);
         }
 
         await CommitAsync(new ChangeVolume(_volume.Name, Volume.Version) { Standing = VolumeStanding.Ready });
-        await RefusedAsync(ExitCode.Busy, AskAsync(SnapshotRpcs.Position, new(_volume, Holds: false), node: 1));
+        await RefusedAsync(
+            ExitCode.Busy, AskAsync(SnapshotRpcs.Position, new(_volume, Holds: false), node: 1));
         _ = await AskAsync(NodeRpcs.Attach, new() { Volume = _volume.Name }, node: 1);
     }
 
@@ -72,7 +74,8 @@ internal sealed class StoreContract(IClusterNode asker, TimeProvider time)
         await RefusedAsync(ExitCode.Busy, CutAsync(name: null, node: 3));
         Expect(false, await AskAsync(SnapshotRpcs.Release, new(_volume, cut.Point), node: 1));
         await RefusedAsync(
-            ExitCode.Failure, AskAsync(SnapshotRpcs.Confirm, new(_volume, cut.Point with { Epoch = 99 }), node: 1));
+            ExitCode.Failure,
+            AskAsync(SnapshotRpcs.Confirm, new(_volume, cut.Point with { Epoch = 99 }), node: 1));
 
         // This writer has written for the daemon.
         await RefusedAsync(ExitCode.Busy, AskAsync(SnapshotRpcs.Confirm, new(_volume, cut.Point), node: 1));
@@ -91,7 +94,8 @@ internal sealed class StoreContract(IClusterNode asker, TimeProvider time)
 
     private async Task<StoredSnapshot> KeepAsync(HoldFacts cut)
     {
-        var keep = new PeerKeepRequest(cut.Id, time.GetUtcNow(), SnapshotConsistency.Crash, IsScheduled: false);
+        var keep =
+            new PeerKeepRequest(cut.Id, time.GetUtcNow(), SnapshotConsistency.Crash, IsScheduled: false);
         await RefusedAsync(ExitCode.Busy, AskAsync(SnapshotRpcs.Keep, keep));
         await UntilAsync(() => AskAsync(SnapshotRpcs.Save, cut.Id));
         string digest = await AskAsync(SnapshotRpcs.Digest, cut.Id);
@@ -105,7 +109,8 @@ internal sealed class StoreContract(IClusterNode asker, TimeProvider time)
 
     private async Task CheckSpaceAsync(StoredSnapshot copy)
     {
-        var query = new PeerSpaceQuery(copy.Record.Replica, new(_volume.Id, copy.Snapshot), KeepsPresent: true);
+        var query =
+            new PeerSpaceQuery(copy.Record.Replica, new(_volume.Id, copy.Snapshot), KeepsPresent: true);
         Expect(new(BlockBytes, BlockBytes), (await AskAsync(SnapshotRpcs.Space, query)).Cost);
         Expect(new(0, 0), (await AskAsync(SnapshotRpcs.Space, query with { KeepsPresent = false })).Cost);
         await RefusedAsync(ExitCode.Busy, AskAsync(SnapshotRpcs.Space, query, node: 3));
@@ -114,7 +119,8 @@ internal sealed class StoreContract(IClusterNode asker, TimeProvider time)
     private async Task CopyAndDeleteAsync(StoredSnapshot copy)
     {
         var key = new SnapshotKey(_volume.Id, copy.Snapshot);
-        await CommitAsync(new RecordSnapshots([new(key.Volume, copy.Record.ToSnapshot(key.Snapshot, [new(2, 2)]))], false));
+        await CommitAsync(
+            new RecordSnapshots([new(key.Volume, copy.Record.ToSnapshot(key.Snapshot, [new(2, 2)]))], false));
         await UntilAsync(() => Task.FromResult(Volume.Snapshots.Single().Copies.Count == 2));
         Expect(7, await ReadAsync(await AskAsync(SnapshotRpcs.OpenCopy, new(key, 1), node: 1), node: 1));
         await UntilAsync(async () => await AskAsync(SnapshotRpcs.Scrub, new(key.Volume, "run"))

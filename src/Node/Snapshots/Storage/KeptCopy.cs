@@ -36,11 +36,6 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
 
     public bool IsDamaged => Record.IsDamaged;
 
-    /// <summary>Whether it must stay when its replica has left the volume.</summary>
-    public bool IsStillNeededIn(ClusterState state) =>
-        (!Record.IsScheduled || state.Snapshot(Key) is not null) &&
-        SnapshotCopies.IsStillNeeded(state, state.VolumeWithId(Key.Volume), Key.Snapshot);
-
     /// <summary>Opens it as the base of another file; null unless its checksums are sound.</summary>
     public async Task<SavedImage?> TryOpenSoundAsync()
     {

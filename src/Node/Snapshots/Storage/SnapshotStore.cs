@@ -165,13 +165,13 @@ internal sealed partial class SnapshotStore(
     /// <summary>Deletes all snapshots of a closed replica; none if one of them needs its copy.</summary>
     /// <returns>The snapshots for whose sake all stay; empty if all are gone.</returns>
     public async Task<IReadOnlyList<CopyRecord>> RemoveAllAsync(
-        ReplicaName replica, string image, bool sparesManual)
+        ReplicaName replica, string image, Func<KeptCopy, bool> isNeeded)
     {
         LoadDisks();
         _folders.RequireRead(image);
-        ClusterState state = host.Metadata.State;
-        CopyRecord[] Spared() => [.. Copies.Where(one => sparesManual && one.Record.Replica == replica &&
-            one.IsStillNeededIn(state)).Select(one => one.Record)];
+        CopyRecord[] Spared() =>
+            [.. Copies.Where(one => one.Record.Replica == replica && isNeeded(one))
+                .Select(one => one.Record)];
         Task leases = Task.CompletedTask;
         lock (_lock)
         {
