@@ -10,6 +10,12 @@ public sealed class Contention(bool isPaced = true)
     /// <summary>The longest pause: one stalled request must not stop the others for long.</summary>
     internal const long MaxPauseNs = 20_000_000;
 
+    /// <summary>Reads and writes that all background copies together may have on a disk in use.</summary>
+    internal const int CopiesAtOnce = 3;
+
+    /// <summary>A disk is in use for this long after a host's read or write.</summary>
+    internal const long InUseNs = 1_000_000_000;
+
     // A request also loses time that no node sees: in its socket, and in a client that waits for a processor.
     // With a factor of 2, a client on the same two processors kept half of its rate.
     private const int PausePerLoss = 5;
@@ -18,6 +24,9 @@ public sealed class Contention(bool isPaced = true)
     private long _bulkBegun;
     private long _bulkEnded;
     private long _delays;
+    private long _copiesQueued;
+    private long _copiesEnded;
+    private long _usedAt = long.MinValue / 2;
     private long _chargedUntil = long.MinValue;
     private long _pausedUntil = long.MinValue;
 
@@ -40,6 +49,25 @@ public sealed class Contention(bool isPaced = true)
     internal void BeginBulk() => Interlocked.Increment(ref _bulkBegun);
 
     internal void EndBulk() => Interlocked.Increment(ref _bulkEnded);
+
+    /// <summary>Notes a host's read or write, from this node or another.</summary>
+    internal void OnHostRequest(long now)
+    {
+        // It is seldom written, so that loops do not take the cache line from each other.
+        if (isPaced && now - Volatile.Read(ref _usedAt) > InUseNs / 16)
+        {
+            Volatile.Write(ref _usedAt, now);
+        }
+    }
+
+    /// <summary>Gives a copy's read or write a ticket, which <see cref="EndCopies"/> returns.</summary>
+    internal long QueueCopy() => Interlocked.Increment(ref _copiesQueued);
+
+    internal bool MayCopy(long ticket, long now) =>
+        ticket - Volatile.Read(ref _copiesEnded) <= CopiesAtOnce ||
+        now - Volatile.Read(ref _usedAt) > InUseNs;
+
+    internal void EndCopies(int count) => Interlocked.Add(ref _copiesEnded, count);
 
     /// <summary>Pauses bulk writes for a multiple of the time that they cost a request.</summary>
     /// <param name="lostNs">How much longer than usual the request took.</param>

@@ -27,6 +27,9 @@ internal sealed partial class Admissions
         return IsCopying ? _watch.Begin(completion) : completion;
     }
 
+    private bool IsBackground() =>
+        _volume is { Replicas.CanServe: true } volume && _pace.IsHostIdle(volume.RequestCount, Now);
+
     // As many as do not slow the host down; the maximum if the host has to wait for the whole resync.
     private int RegionsNow(int underWay)
     {

@@ -40,6 +40,7 @@ internal sealed partial class Admissions : IReplicaAnswers
             Next = NextCopy,
             Position = () => new Sequence(_volume!.Window.Next - 1),
             Others = () => _volume!.Replicas.Useful,
+            IsBackground = IsBackground,
             IsAtRest = copy => OpenOperations.AreNoneOn(copy, _volume!),
             OnDone = OnCopied,
             OnFailed = OnCopyFailed,

@@ -35,13 +35,17 @@ internal sealed class CopyPace(int most)
     private int _answers;
     private int _slow;
 
+    /// <summary>Whether the host has had no request for a while.</summary>
+    /// <param name="requests">Host requests in flight.</param>
+    public bool IsHostIdle(int requests, long now) => requests == 0 && now - _lastRequest > RestNs;
+
     /// <summary>How many region copies may be in flight now.</summary>
     /// <param name="requests">Host requests in flight.</param>
     /// <param name="now">The clock, in nanoseconds.</param>
     public int RegionsAt(int requests, int underWay, long now)
     {
         _underWay = underWay;
-        if (requests == 0 && now - _lastRequest > RestNs)
+        if (IsHostIdle(requests, now))
         {
             return most;
         }

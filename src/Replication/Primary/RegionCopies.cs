@@ -51,6 +51,9 @@ internal sealed class RegionCopies
     /// <summary>Whether source and targets have applied every operation on a region.</summary>
     public Predicate<RegionCopy> IsAtRest { get; init; } = _ => false;
 
+    /// <summary>Whether no host waits for the copies, so that they may yield to other volumes.</summary>
+    public Func<bool> IsBackground { get; init; } = () => false;
+
     /// <summary>Called with every region that is done.</summary>
     public required Action<RegionCopy> OnDone { get; init; }
 
@@ -284,7 +287,7 @@ internal sealed class RegionCopies
 
     private RequestId Ask(RegionCopy copy, int place, QuestionKind kind, Piece? piece = null)
     {
-        RequestId id = _ids.Next();
+        RequestId id = IsBackground() ? _ids.NextBackground() : _ids.Next();
         _questions.Add(id.Value, new RegionQuery(copy, place, kind, piece, Now));
         return id;
     }

@@ -1,4 +1,5 @@
 using Ublk.Replication.Meters;
+using Ublk.Replication.Pacing;
 
 namespace Ublk.Replication.Runtime;
 
@@ -10,6 +11,9 @@ internal interface IReplicaHome
 
     /// <inheritdoc cref="IReplicaImageOwner.Meter"/>
     DiskMeter Meter { get; }
+
+    /// <summary>Shared with the other replicas on its disk.</summary>
+    Contention Contention { get; }
 
     /// <summary>A read of the host has ended.</summary>
     /// <param name="result">Bytes, or −errno.</param>

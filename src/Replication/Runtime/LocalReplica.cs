@@ -1,4 +1,5 @@
 using Ublk.Replication.Meters;
+using Ublk.Replication.Pacing;
 using Ublk.Replication.Replica;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -104,6 +105,8 @@ internal sealed class LocalReplica : IReplicaHome
     public string? Damage { get => field ?? _corrupt.Describe(); set; }
 
     public DiskImpairment? Impairment { get; set; }
+
+    public Contention Contention { get; set; } = new(isPaced: false);
 
     /// <summary>Counts its I/O, across reopenings.</summary>
     public DiskMeter Meter { get; } = new();

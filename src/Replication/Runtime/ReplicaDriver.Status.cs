@@ -13,7 +13,7 @@ internal sealed partial class ReplicaDriver
 
     /// <summary>Whether it has no I/O in flight and no work on other threads.</summary>
     public bool IsQuiet => _image.InFlightCount == 0 && _checksums is not { InFlightCount: > 0 } &&
-        _metadataInFlight == 0 && _elsewhere == 0 && _cuts.TrueForAll(cut => cut.IsQuiet);
+        _metadataInFlight == 0 && _elsewhere == 0 && !HoldsCopies && _cuts.TrueForAll(cut => cut.IsQuiet);
 
     /// <summary>Its image, to look for holes in.</summary>
     public BlockImage Image => _files.Image;

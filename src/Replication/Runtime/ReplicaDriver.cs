@@ -1,3 +1,4 @@
+using Ublk.Replication.Pacing;
 using Ublk.Replication.Replica;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -48,6 +49,9 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         _memory = memory;
         _turn = turn;
         _home = home;
+        _disk = home.Contention;
+        _copies = new CopyQueue<ImageOperation>(_disk, operation => Start(operation));
+        _copyTimer = new LoopTimer(StartDueCopies);
         _payloads = new PayloadHolder(memory);
         _metadata = OpenMetadata();
         try
@@ -111,6 +115,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         _payloads.Hold(payload);
         if (_files.Live.Problem is null) // Otherwise the replica is closed at its next tick.
         {
+            Pace(head);
             Machine.OnMessage(session, head, payload, _loop.NowNs);
         }
     }
@@ -120,6 +125,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     public void ReadForHost(ulong read, long offsetBytes, in IoBuffer buffer)
     {
         _hostReads++;
+        _disk.OnHostRequest(_loop.RoundNs);
         _image.Start(
             new ImageOperation(ImageAction.HostRead, read, offsetBytes, buffer.LengthBytes, buffer));
     }
@@ -176,6 +182,9 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         }
 
         IsStopped = true;
+        _isBackground = false;
+        _copies.Close();
+        _copyTimer.Cancel();
         foreach (IReplicaSession session in _sessions.Values)
         {
             session.End(hasFailed ? CloseReason.Failed : CloseReason.Shutdown, text);
@@ -228,6 +237,12 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     {
         _turn.Begin();
         _hasUsedDisk = true;
+        if (operation.IsBackground)
+        {
+            _copies.OnEnded();
+            StartDueCopies();
+        }
+
         bool isUnaligned = operation.Action == ImageAction.HostRead && result == -Errno.EINVAL;
         NoteError(isUnaligned ? 0 : result);
         if (operation.Action == ImageAction.HostRead)
@@ -253,13 +268,13 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     }
 
     void IReplicaEffects.WriteImage(ulong io, long offsetBytes, in IoBuffer bytes) =>
-        Change(new ImageOperation(ImageAction.Write, io, offsetBytes, bytes.LengthBytes, bytes));
+        StartOrHold(new ImageOperation(ImageAction.Write, io, offsetBytes, bytes.LengthBytes, bytes));
 
     void IReplicaEffects.ZeroImage(ulong io, long offsetBytes, long lengthBytes, bool keepsSpace) =>
-        Change(new ImageOperation(
+        StartOrHold(new ImageOperation(
             keepsSpace ? ImageAction.Zero : ImageAction.Punch, io, offsetBytes, lengthBytes, default));
 
-    void IReplicaEffects.ReadImage(ulong io, long offsetBytes, in IoBuffer buffer) => _image.Start(
+    void IReplicaEffects.ReadImage(ulong io, long offsetBytes, in IoBuffer buffer) => StartOrHold(
         new ImageOperation(ImageAction.Read, io, offsetBytes, buffer.LengthBytes, buffer));
 
     void IReplicaEffects.SyncImage(ulong io) =>

@@ -45,6 +45,9 @@ internal readonly record struct ImageOperation(
 {
     /// <summary>When it left the image's queue for the disk.</summary>
     public long BeganAt { get; init; }
+
+    /// <summary>Whether it counts among the background copies on its disk.</summary>
+    public bool IsBackground { get; init; }
 }
 
 /// <summary>

@@ -118,7 +118,12 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         return false;
     }
 
-    void ISessionMemory.Wait(IPayloadWaiter waiter) => _replica!.Memory.Incoming!.Wait(waiter);
+    void ISessionMemory.Wait(IPayloadWaiter waiter)
+    {
+        // Heartbeats and writes must not wait in the connection for the memory of pieces that are held back.
+        _replica!.Replica.Driver?.HurryCopies();
+        _replica.Memory.Incoming!.Wait(waiter);
+    }
 
     void ISessionMemory.Return(in IoBuffer buffer) => _replica!.Memory.Return(buffer);
 

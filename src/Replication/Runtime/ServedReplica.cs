@@ -50,7 +50,7 @@ public sealed class ServedReplica : IReplicaOwner
     public string Image => Replica.Image;
 
     /// <summary>Shared with the volumes on its disk, whose commits its incoming writes may delay.</summary>
-    public required Contention Contention { get; init; }
+    public required Contention Contention { get => Replica.Contention; init => Replica.Contention = value; }
 
     /// <summary>Its identity; null until it has been opened.</summary>
     public ReplicaIdentity? Identity => _identity;

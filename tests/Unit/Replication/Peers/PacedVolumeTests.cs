@@ -63,6 +63,43 @@ public sealed class PacedVolumeTests
         world.AssertIdentical(world.Nodes[0], world.Nodes[1], world.Nodes[2]);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void AResyncWaitsForItsTurnUnlessItsHostWrites(bool doesHostWrite)
+    {
+        const int Others = 10_000;
+        const long RestNs = 300_000_000;
+        using var world = new PeerVolume([new LoopbackNet(), new LoopbackNet()]);
+        world.Attach();
+        world.UntilInSync();
+        Assert.True(world.TryWrite(MostBlocks));
+        world.Flush();
+        world.Settle();
+        long since = world.Loop.NowNs;
+        world.Until(() => world.Loop.NowNs > since + RestNs);
+
+        // A neighbour uses the new disk throughout, and other copies have taken all turns.
+        PeerNode added = world.AddNode(new LoopbackNet());
+        added.Contention.OnHostRequest(since + 3600 * Contention.InUseNs);
+        added.Contention.EndCopies(-Others);
+        world.Run(world.Volume.AddAsync(3, added.Place));
+        world.Until(IsHeld);
+        if (doesHostWrite)
+        {
+            Assert.True(world.TryWrite());
+            world.Until(() => !IsHeld());
+            Assert.InRange(world.Loop.NowNs - since, 0, CopyQueue<int>.MaxWaitNs);
+        }
+
+        added.Contention.EndCopies(Others);
+        world.Until(() => world.Volume.Status().Count(one => one.Stage == ReplicaStage.InSync) == 4);
+        world.Stop();
+        world.AssertIdentical();
+
+        bool IsHeld() => added.Served.Replica.Driver is { HoldsCopies: true };
+    }
+
     private static void WriteWhileDelaying(PeerVolume world, Contention node, int writes)
     {
         const long LostNs = 100_000;
