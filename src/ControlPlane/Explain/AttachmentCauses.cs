@@ -170,7 +170,8 @@ internal static class AttachmentCauses
             yield return Findings.Of(FindingCode.NotRunning, Severity.Critical,
                 $"volume {s.Volume} is attached to node {s.AttachedNode}, whose daemon answers but does " +
                 "not serve it: the daemon has restarted and not resumed the volume yet, or failed to start " +
-                "it. I/O waits. Check the daemon's log on that node.",
+                "it. I/O waits. Check the daemon's log on that node. If an attach or a detach has failed " +
+                $"half way, {OperatorCommand.Detach(s.Volume)} ends the attachment.",
                 OperatorCommand.Journal(s.AttachedNode!));
         }
     }

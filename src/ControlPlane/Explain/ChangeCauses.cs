@@ -66,12 +66,16 @@ internal static class ChangeCauses
         if (record.Standing == VolumeStanding.Ready && record.Configuration.Next is null &&
             record.InForce < record.Configuration.Number && !isToldElsewhere)
         {
+            // The writer still needs the old group, but a new one begins with the recorded configuration.
+            string wayOut = s is not { Phase: VolumePhase.Serving, Writer.LacksLease: true, CanRecover: true }
+                ? "" : " If a replica that has just left does not return, " +
+                    $"{OperatorCommand.RestartDaemon(s.AttachedNode!)} goes on without it.";
             yield return Findings.Of(FindingCode.ConfigurationPending, Severity.Note,
                 $"configuration {record.Configuration.Number} of volume {s.Volume} is recorded, but the " +
                 $"last one known to be in force is {record.InForce}: " + (s.Phase == VolumePhase.Serving
                     ? "a write quorum of replicas has yet to receive the new one."
                     : "the new one takes effect when the volume is served.") +
-                " No other change can begin until then.", OperatorCommand.Show(s.Volume));
+                $" No other change can begin until then.{wayOut}", OperatorCommand.Show(s.Volume));
         }
     }
 

@@ -92,8 +92,8 @@ internal static class ExclusionCauses
             one => one.Facts?.Configuration > s.Facts.Record.Configuration.Number) is { } ahead
         ? $"{ahead.Label} has recorded a change of the replicas that the recovered metadata has forgotten, " +
             "and refuses every writer. When all replicas answer, " +
-            $"{OperatorCommand.KeepAll(s.Volume, s.Deciding.Union(s.Excluded).Select(one => one.Node))} " +
-            "goes on with the newest data. Keeping fewer can lose acknowledged writes."
+            OperatorCommand.AcceptLoss(s.Volume, s.Deciding.Union(s.Excluded).Select(one => one.Node), []) +
+            " goes on with the newest data. Keeping fewer can lose acknowledged writes."
         : null;
 
     /// <summary>When an excluded replica is taken back, as a clause.</summary>

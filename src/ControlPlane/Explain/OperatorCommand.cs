@@ -69,13 +69,9 @@ internal static class OperatorCommand
         new($"qublk node join TOKEN --address HOST --replaces {node}");
 
     /// <summary>Can lose acknowledged writes: for a finding's text only, never for its command.</summary>
-    public static Advice AcceptLoss(string volume, string kept, IEnumerable<string> off) =>
-        new($"qublk volume accept-loss {volume} --keep {kept}" +
+    public static Advice AcceptLoss(string volume, IEnumerable<string> kept, IEnumerable<string> off) =>
+        new($"qublk volume accept-loss {volume} --keep {string.Join(" --keep ", kept)}" +
             string.Concat(off.Select(node => $" --is-off {node}")));
-
-    /// <summary>The same, keeping every replica.</summary>
-    public static Advice KeepAll(string volume, IEnumerable<string> nodes) =>
-        new($"qublk volume accept-loss {volume} --keep {string.Join(" --keep ", nodes)}");
 
     /// <summary>Turns on automatic failover.</summary>
     public static Advice FailOver(string volume) => new($"qublk volume set {volume} --failover auto");

@@ -52,7 +52,7 @@ internal static class Shortfall
     public static string WayOut(VolumeSituation s) =>
         ExclusionCauses.WhyItWaits(s) + (s.Survival.GoesOn ? "" : LastResort(s));
 
-    // There is one if a single replica without gaps is left, and all others have lost node or files.
+    // There is one if a replica without gaps is left, and all absent ones have lost node or files.
     private static string LastResort(VolumeSituation s)
     {
         ReplicaStanding[] wanted = [.. s.Deciding.Union(s.Excluded)];
@@ -60,14 +60,14 @@ internal static class Shortfall
         List<ReplicaStanding> left = [.. wanted.Except(dead).Where(one => one.IsNodeReachable || one.IsOpen)];
 
         // Without a writer nobody reports a stage, and a new writer does not ask an excluded replica.
-        if (left is not [{ IsNodeReachable: true, View.MissingRegions: null or 0 } kept] ||
-            !(kept.CanAnswer || kept is { Decides: false, Fault: ReplicaFault.None }))
+        if (!left.Exists(one => one.View is { MissingRegions: null or 0 }) || !left.TrueForAll(one =>
+            one.IsNodeReachable && (one.CanAnswer || one is { Decides: false, Fault: ReplicaFault.None })))
         {
             return "";
         }
 
         // A silent writer may still run, even on a node without a replica.
-        List<string> off = [.. wanted.Except([kept, .. dead]).Select(one => one.Node)
+        List<string> off = [.. wanted.Except([.. left, .. dead]).Select(one => one.Node)
             .Union(s.Phase == VolumePhase.Silent ? [s.AttachedNode!] : [], StringComparer.Ordinal)];
         List<string> losses = [.. dead.Select(one => $"the files of {one.Label} never return")];
         if (off.Count > 0)
@@ -76,16 +76,18 @@ internal static class Shortfall
                 $"{(off.Count == 1 ? "is" : "are")} switched off and lost for good");
         }
 
-        if (!s.IsCurrent || WriterNeeds.MayServeAlone(s.Facts.Record, one => one.Id != kept.Id))
+        string[] kept = [.. left.Select(one => one.Node).Distinct(StringComparer.Ordinal)];
+        string which = left is [var only] ? $"replica {only.Id} alone" : "the other replicas";
+        if (!s.IsCurrent || WriterNeeds.MayServeAlone(s.Facts.Record, one => left.All(any => any.Id != one.Id)))
         {
-            off.AddRange(dead.Select(one => one.Node).Except([kept.Node, .. off], StringComparer.Ordinal));
+            off.AddRange(dead.Select(one => one.Node).Except([.. kept, .. off], StringComparer.Ordinal));
         }
 
         return losses.Count == 0 || off.Exists(node => s.Node(node) is null) ? ""
             : $" As a last resort, if {Phrase.And(losses)}: " +
             (s.IsCurrent ? "" : "recover the metadata as docs/operate/recovery.md describes, then ") +
-            $"{OperatorCommand.AcceptLoss(s.Volume, kept.Node, off)} continues with replica {kept.Id} " +
-            "alone, which can lose acknowledged writes.";
+            $"{OperatorCommand.AcceptLoss(s.Volume, kept, off)} continues with {which}, " +
+            "which can lose acknowledged writes.";
     }
 
     private static string Of(

@@ -39,7 +39,7 @@ internal sealed class DetachedLag
     /// Whether a writer would find every acknowledged write. Recovered metadata may have forgotten a writer
     /// that still runs, which only an operator may fence.
     /// </summary>
-    public bool MayAttach => HasEnough(WriterNeeds.Of) &&
+    public bool MayAttach => (HasEnough(WriterNeeds.Of) || WriterNeeds.CanExcludeOthers(_volume, HasAll)) &&
         _open.Any(one => _state.Node(one.Replica.Node) is { TakesData: true }) && !IsAheadOfMetadata;
 
     public bool IsAheadOfMetadata => _open.Any(
@@ -82,6 +82,9 @@ internal sealed class DetachedLag
     // An older release tells no position.
     private bool IsOvertaken(ReplicaStatus status) =>
         status.Epoch is not null && (status.Epoch, status.Applied) != _newest;
+
+    private bool HasAll(ReplicaRecord replica) =>
+        _open.Any(one => one.Replica == replica && one.Status is { IsVoided: false, MissingRegions: 0 });
 
     private bool IsStale(ReplicaStatus status) => status.MissingRegions > 0 || IsOvertaken(status);
 

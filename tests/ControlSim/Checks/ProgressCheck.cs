@@ -61,6 +61,9 @@ internal sealed class ProgressCheck : Check
             { Attachment: { IsTemporary: false } user }
                 when cluster.HostOf(user.Node).Daemon?.Volumes.All.Exists(one => one.Id == volume.Id) != true =>
                 "stays without its host",
+            { Attachment: { IsTemporary: false } user, IsChanging: true, Configuration.Next: null }
+                when cluster.HostOf(user.Node).Daemon!.Volumes.Find(volume.Name)?.Writer is { HasLease: false } =>
+                "stays with its old group",
             _ => null,
         };
     }

@@ -45,6 +45,8 @@ internal static partial class Adviser
             }),
             ["volume", "accept-loss", var volume, ..] when AreOthersLost(step, All("--keep")) =>
                 step.CallAsync(VolumeApi.AcceptLoss.For(volume), new(All("--keep"), All("--is-off"))),
+            ["restart", .., var name] =>
+                Fault.Kill.RunAsync(step.Cluster.Hosts.FindLast(host => host.Name == name)!.Disks[0], 500),
             ["job", "cancel", var job] => step.CallAsync(ClusterApi.CancelJob.For(job)),
             ["node", "drain", var name, ..] => step.CallAsync(NodeApi.DrainNode.For(name), new()),
             ["node", "clean", var name] => step.CallAsync(NodeApi.CleanNode.For(name), new()),
@@ -64,6 +66,6 @@ internal static partial class Adviser
         .Where(one => step.Volume.IsWanted(one.Id)).Select(step.Cluster.DiskOf)
         .All(disk => disk.IsLost || kept.Contains(disk.Host.Name));
 
-    [GeneratedRegex(@"qublk (?!status|\w+ (?:list|show|explain|check))[\w@ -]*\w", RegexOptions.None, 1000)]
+    [GeneratedRegex(@"(?:systemctl restart qublk' on|qublk) (?!status|\w+ (?:list|show|explain|check))[\w@ -]*\w", RegexOptions.None, 1000)]
     private static partial Regex Command();
 }

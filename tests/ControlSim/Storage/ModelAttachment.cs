@@ -151,11 +151,20 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
         return Writer.NextCommand(mayYield: _waiting == 0);
     }
 
+    // Only the metadata knows whether the volume was detached while this node was away.
+    private async Task SendAsync(ClusterCommand command)
+    {
+        if (command is not AttachVolume ||
+            (await daemon.Log.ReadAsync()).VolumeWithId(Id)?.Attachment?.Node == daemon.Host.Id)
+        {
+            _ = await daemon.Log.ExecuteAsync(command.For(Id));
+        }
+    }
+
     private async Task ProposeAsync(ClusterCommand command)
     {
         _isProposing = true;
-        await ((Task)daemon.Log.ExecuteAsync(command.For(Id)))
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await SendAsync(command).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         daemon.Time.After(100, () =>
         {
             _isProposing = false;
