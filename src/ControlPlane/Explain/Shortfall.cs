@@ -78,7 +78,8 @@ internal static class Shortfall
 
         string[] kept = [.. left.Select(one => one.Node).Distinct(StringComparer.Ordinal)];
         string which = left is [var only] ? $"replica {only.Id} alone" : "the other replicas";
-        if (!s.IsCurrent || WriterNeeds.MayServeAlone(s.Facts.Record, one => left.All(any => any.Id != one.Id)))
+        if (!s.IsCurrent ||
+            WriterNeeds.MayServeAlone(s.Facts.Record, one => left.All(any => any.Id != one.Id)))
         {
             off.AddRange(dead.Select(one => one.Node).Except([.. kept, .. off], StringComparer.Ordinal));
         }

@@ -164,7 +164,9 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
             return "has enough replicas to continue without any loss";
         }
 
-        return observed.AttachmentOf(volume) is { Stage: PrimaryStage.Serving, LacksLease: false }
+        // A writer keeps the lease of its old group while a change waits for a replica that is lost.
+        return observed.AttachmentOf(volume) is { Stage: PrimaryStage.Serving, LacksLease: false } writer &&
+            writer.Configuration >= volume.Configuration.Number
             ? "is still served; if it has lost replicas just now, repeat the command in a few seconds"
             : null;
     }

@@ -54,7 +54,9 @@ internal abstract class Check
     {
     }
 
-    /// <summary>What has yet to happen after the faults. The history fails if some of it never does.</summary>
+    /// <summary>
+    /// What has yet to happen after the faults. The history fails if some of it never does.
+    /// </summary>
     public virtual IEnumerable<Failure> Unsettled(Cluster cluster) => [];
 
     /// <summary>Does what only an operator can. Called now and then while something is unsettled.</summary>

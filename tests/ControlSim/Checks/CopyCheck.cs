@@ -44,7 +44,8 @@ internal sealed class CopyCheck(World world) : Check
 
         if (gone.Any(one => IsSound(one) && IsLastRightCopy(one, has)))
         {
-            world.Fail("right copy given up", $"{gone[0]} of {name} has left, and the others have known damage");
+            world.Fail(
+                "right copy given up", $"{gone[0]} of {name} has left, and the others have known damage");
         }
     }
 

@@ -39,7 +39,8 @@ internal sealed class HealthCheck(World world) : Check
 
         bool isHealthy = told.Volume.Health == VolumeHealth.Healthy;
         if (unsound.FirstOrDefault(replica => !copies.MaySeemSound(replica) && told.Volume.Replicas.Any(
-            one => one.Id == replica.Name.Replica && (one.IsWell() || (isHealthy && one.Decides)))) is { } bad)
+            one => one.Id == replica.Name.Replica && (one.IsWell() || (isHealthy && one.Decides))))
+                is { } bad)
         {
             world.Fail("called well", $"{bad} of {step.Name} is called well, but is not");
         }
@@ -69,7 +70,8 @@ internal sealed class HealthCheck(World world) : Check
     // All blocks are compared, but only one is read in the way that notices rot.
     private bool Read(ModelAttachment attachment, ModelWriter writer, int block)
     {
-        if (writer.SourceOf(block) is { } source && !attachment.Daemon.Cluster.Truths[attachment.Id].IsIn(source))
+        if (writer.SourceOf(block) is { } source &&
+            !attachment.Daemon.Cluster.Truths[attachment.Id].IsIn(source))
         {
             world.Fail("write lost", $"{attachment.Name} is read from {source}, which lacks a write");
         }

@@ -32,7 +32,8 @@ internal sealed class NumberCheck(World world) : Check
                 Allow(volume, goal.Replicas);
             }
 
-            if (command is BeginJob { Job: { IsUnasked: false, Steps: [{ Kind: JobStepKind.RemoveReplica }] } } &&
+            if (command
+                is BeginJob { Job: { IsUnasked: false, Steps: [{ Kind: JobStepKind.RemoveReplica }] } } &&
                 _removals.Exists(step => step.Name == volume.Name))
             {
                 Allow(volume, count - 1);
@@ -40,7 +41,8 @@ internal sealed class NumberCheck(World world) : Check
 
             if (count < _asked[volume.Id].Least || count > _asked[volume.Id].Most)
             {
-                world.Fail("unasked number", $"{volume.Name} has {count} replicas, which nobody has asked for");
+                world.Fail(
+                    "unasked number", $"{volume.Name} has {count} replicas, which nobody has asked for");
             }
 
             if (volume.LastReplica > MostReplicasMade)

@@ -51,22 +51,24 @@ internal sealed class ProgressCheck : Check
 
     private static string? NeedOfOperator(Cluster cluster, VolumeRecord volume)
     {
-        bool IsThere(ReplicaRecord one) => !cluster.DiskOf(one).IsLost;
+        ModelAttachment? device = volume.Attachment is not { IsTemporary: false } user ? null
+            : cluster.HostOf(user.Node).Daemon?.Volumes.All.Find(one => one.Id == volume.Id);
         return volume switch
         {
             { Standing: VolumeStanding.Creating } => "stays half created",
             { Standing: VolumeStanding.Deleting } => null,
             { Sharing: not null } => "stays shared",
-            _ when WriterNeeds.ShortageOf(volume, IsThere) is not null => "stays without a quorum",
-            { Attachment: { IsTemporary: false } user }
-                when cluster.HostOf(user.Node).Daemon?.Volumes.All.Exists(one => one.Id == volume.Id) != true =>
-                "stays without its host",
-            { Attachment: { IsTemporary: false } user, IsChanging: true, Configuration.Next: null }
-                when cluster.HostOf(user.Node).Daemon!.Volumes.Find(volume.Name)?.Writer is { HasLease: false } =>
-                "stays with its old group",
+            { IsChanging: false } when device is { Writer.HasLease: true } => null,
+            _ when !HasQuorum(cluster, volume) => "stays without a quorum",
+            { Attachment.IsTemporary: false } when device is not { Writer.HasLease: true } =>
+                "stays unserved",
             _ => null,
         };
     }
+
+    // A running writer of a small quorum needs fewer, but the cluster rebuilds only with those of a new one.
+    private static bool HasQuorum(Cluster cluster, VolumeRecord volume) =>
+        WriterNeeds.ShortageOf(volume, one => !cluster.DiskOf(one).IsLost) is null;
 
     private static string? WorkLeft(Cluster cluster, VolumeRecord volume)
     {
@@ -76,7 +78,7 @@ internal sealed class ProgressCheck : Check
         }
 
         ModelReplica[] group = CopyCheck.GroupOf(cluster, volume);
-        bool canWork = volume.IsComplete && !volume.ImageDamage().Any() &&
+        bool canWork = HasQuorum(cluster, volume) && volume.IsComplete && !volume.ImageDamage().Any() &&
             (volume.Attachment is not null ||
                 group.Any(one => !one.Disk.IsLost && cluster.State.Node(one.Disk.Host.Id)!.TakesData));
         int surplus = group.Length - (volume.Policies.Goal?.Replicas ?? group.Length);

@@ -1,6 +1,8 @@
 namespace Ublk.ControlSim;
 
-/// <summary>Virtual time. It advances only when the thread pool's one worker has nothing else to do.</summary>
+/// <summary>
+/// Virtual time. It advances only when the thread pool's one worker has nothing else to do.
+/// </summary>
 internal sealed class Clock : IThreadPoolWorkItem
 {
     private readonly PriorityQueue<(LocalTime Owner, Action Act), (long Ms, long Order)> _due = new();
@@ -62,7 +64,8 @@ internal sealed class LocalTime(Clock clock, Action<Exception> onDefect) : TimeP
 
     public override long GetTimestamp() => clock.NowMs;
 
-    public override DateTimeOffset GetUtcNow() => s_start.AddMilliseconds(clock.NowMs + clock.LeapMs + OffsetMs);
+    public override DateTimeOffset GetUtcNow() =>
+        s_start.AddMilliseconds(clock.NowMs + clock.LeapMs + OffsetMs);
 
     public override ITimer CreateTimer(
         TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)

@@ -137,7 +137,8 @@ internal sealed class Daemon : IClusterHost, IClusterNode
         Cluster.Stir();
     }
 
-    public IServedVolume Served(string volume, string id) => Volumes.Find(volume) is { } found && found.Id == id
+    public IServedVolume Served(string volume, string id) =>
+        Volumes.Find(volume) is { } found && found.Id == id
         ? found.Served : throw new CommandException(ExitCode.Busy, $"volume {volume} has left its host");
 
     // Only voters have the text of an access.
@@ -157,7 +158,8 @@ internal sealed class Daemon : IClusterHost, IClusterNode
 
     public Task TellAsync(string voter, Heartbeat beat)
     {
-        if (World.Trace is { } trace && string.Join(" | ", Work.Notes.Select(note => note.Text)) is var notes &&
+        if (World.Trace is { } trace &&
+            string.Join(" | ", Work.Notes.Select(note => note.Text)) is var notes &&
             notes != _tracedNotes)
         {
             trace($"  {Host.Name} plans: {_tracedNotes = notes}");

@@ -45,12 +45,13 @@ internal static partial class Adviser
             }),
             ["volume", "accept-loss", var volume, ..] when AreOthersLost(step, All("--keep")) =>
                 step.CallAsync(VolumeApi.AcceptLoss.For(volume), new(All("--keep"), All("--is-off"))),
-            ["restart", .., var name] =>
+            ["restart", _, "on", "node", var name, ..] =>
                 Fault.Kill.RunAsync(step.Cluster.Hosts.FindLast(host => host.Name == name)!.Disks[0], 500),
             ["job", "cancel", var job] => step.CallAsync(ClusterApi.CancelJob.For(job)),
             ["node", "drain", var name, ..] => step.CallAsync(NodeApi.DrainNode.For(name), new()),
             ["node", "clean", var name] => step.CallAsync(NodeApi.CleanNode.For(name), new()),
-            ["node", "remove", var name] when IsLost(step, name) => step.CallAsync(NodeApi.RemoveNode.For(name)),
+            ["node", "remove", var name] when IsLost(step, name) =>
+                step.CallAsync(NodeApi.RemoveNode.For(name)),
             ["node", "uncordon", var name] => step.CallAsync(NodeApi.UncordonNode.For(name)),
             ["node", "maintain", var name, "--end"] => step.CallAsync(NodeApi.EndMaintenance.For(name)),
             ["node", "join", .., "--replaces", var name] when IsLost(step, name) =>

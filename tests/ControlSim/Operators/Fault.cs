@@ -18,7 +18,8 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
             time?.Freeze();
             return () => time?.Thaw();
         }) { Delays = true },
-        Switch("cut off", (disk, isOn) => disk.Host.IsCutOff = isOn || disk.Host.IsLost) with { Delays = true },
+        Switch(
+            "cut off", (disk, isOn) => disk.Host.IsCutOff = isOn || disk.Host.IsLost) with { Delays = true },
         Switch("lossy network", (disk, isOn) => disk.Host.IsLossy = isOn) with { Delays = true },
         Switch("unknown outcomes", (disk, isOn) => disk.Host.Cluster.IsDoubtful = isOn),
         Switch("pull disk", (disk, isOn) => disk.IsPulled = isOn),
@@ -51,7 +52,8 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
             0 => cluster.Leader?.Host.Disks ?? [],
             1 => cluster.Daemons.Where(one => one.Volumes.All.Count > 0).SelectMany(one => one.Storage.Disks),
             2 => [],
-            _ => replicas.Where(one => steps.Any(step => step.Leaving == one || step.Incarnation == one.Incarnation))
+            _ => replicas.Where(
+                one => steps.Any(step => step.Leaving == one || step.Incarnation == one.Incarnation))
                 .Select(cluster.DiskOf),
         };
         return random.Pick(aimed.DefaultIfEmpty(
@@ -114,5 +116,6 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
 
     public static bool LeavesACopy(Cluster cluster, Func<ModelDisk, bool> isHit) => cluster.State.Volumes.All(
         volume => volume.Replicas.Any(one => volume.IsWanted(one.Id) &&
-            cluster.Find(volume, one) is { IsWhole: true, Disk.IsLost: false } replica && !isHit(replica.Disk)));
+            cluster.Find(volume, one) is { IsWhole: true, Disk.IsLost: false } replica &&
+            !isHit(replica.Disk)));
 }

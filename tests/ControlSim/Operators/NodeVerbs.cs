@@ -51,7 +51,8 @@ internal static class NodeVerbs
     {
         await step.AchieveAsync(
             NodeApi.MaintainNode.For(step.Node.Name), new(),
-            state => !state.Volumes.Any(one => VolumeVerbs.IsUsed(one) && one.Attachment!.Node == step.Node.Id));
+            state =>
+                !state.Volumes.Any(one => VolumeVerbs.IsUsed(one) && one.Attachment!.Node == step.Node.Id));
         await step.World.Time.DelayAsync(100);
         await Fault.Kill.RunAsync(step.Cluster.HostOf(step.Node.Id).Disks[0], step.Random.Next(20_000));
         _ = await step.CallAsync(NodeApi.EndMaintenance.For(step.Node.Name));
@@ -76,5 +77,6 @@ internal static class NodeVerbs
     }
 
     private static bool IsEmpty(ClusterState state, Func<ReplicaRecord, bool> isThere) =>
-        !state.Volumes.Any(volume => volume.Standing != VolumeStanding.Deleting && volume.Replicas.Any(isThere));
+        !state.Volumes.Any(
+            volume => volume.Standing != VolumeStanding.Deleting && volume.Replicas.Any(isThere));
 }

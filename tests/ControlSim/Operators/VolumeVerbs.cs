@@ -18,7 +18,8 @@ internal static class VolumeVerbs
 
     public static Verb[] Replicas { get; } =
     [
-        new("add-replica", 2, step => AddReplicaAsync(step, new(step.Random.OneIn(3) ? step.Node.Name : null))),
+        new("add-replica", 2, step =>
+            AddReplicaAsync(step, new(step.Random.OneIn(3) ? step.Node.Name : null))),
         new("remove-replica", 2, step => RemoveReplicaAsync(step, step.Random.Pick(step.Volume.Replicas).Id)),
         new("replace-replica", 4, step => ReplaceReplicaAsync(
             step, step.Random.Pick(step.Volume.Replicas).Id, step.Random.OneIn(3) ? step.Node.Name : null)),
@@ -74,7 +75,8 @@ internal static class VolumeVerbs
     }
 
     public static Task AttachAsync(Step step, string volume, bool takesOver) => step.ChangeAsync(
-        VolumeApi.AttachVolume.For(volume), new() { Node = step.Node.Name, Ublk = true, TakesOver = takesOver },
+        VolumeApi.AttachVolume.For(volume),
+        new() { Node = step.Node.Name, Ublk = true, TakesOver = takesOver },
         now => now.AttachmentOn(step.Node.Id) is { IsDevice: true });
 
     public static Task SetAsync(Step step, VolumeSettings settings) =>
@@ -83,9 +85,13 @@ internal static class VolumeVerbs
     public static Task AddReplicaAsync(Step step, ReplicaRequest request)
     {
         step.World.Check<NumberCheck>().AllowOneMore(step);
+
+        // While a job runs, the same command only waits for it.
+        string?[] begun = [.. step.State.Jobs.SelectMany(job => job.Steps).Select(one => one.Incarnation)];
         return step.ChangeAsync(
             VolumeApi.AddReplica.For(step.Name), request,
-            now => now.WholeGroup.Replicas.Except(step.Volume.Configuration.Group.Replicas).Any());
+            now => now.Replicas.Any(one => now.IsWanted(one.Id) &&
+                (begun.Contains(one.Incarnation) || !step.Volume.WholeGroup.Replicas.Contains(one.Id))));
     }
 
     public static Task RemoveReplicaAsync(Step step, uint replica)
@@ -115,7 +121,8 @@ internal static class VolumeVerbs
 
     private static Task SetReplicasAsync(Step step) => SetAsync(step, new()
     {
-        Replicas = Math.Max(1, step.Volume.WholeGroup.Replicas.Count + step.Random.Pick([-2, -1, -1, 0, 1, 1])),
+        Replicas =
+            Math.Max(1, step.Volume.WholeGroup.Replicas.Count + step.Random.Pick([-2, -1, -1, 0, 1, 1])),
     });
 
     private static Task ResizeAsync(Step step)
@@ -132,7 +139,8 @@ internal static class VolumeVerbs
             now => now.AttachmentOn(step.Node.Id) is not null);
         await step.World.Time.DelayAsync(step.Random.Next(5000));
         Host leaving =
-            step.Cluster.HostOf(step.Random.Pick([step.Node.Id, step.Volume.Attachment?.Node ?? step.Node.Id]));
+            step.Cluster.HostOf(
+                step.Random.Pick([step.Node.Id, step.Volume.Attachment?.Node ?? step.Node.Id]));
         _ = await step.CallAsync(VolumeApi.UnshareVolume.For(step.Name), new(leaving.Name));
     }
 }

@@ -1,6 +1,8 @@
 namespace Ublk.ControlSim;
 
-/// <summary>One seed: some volumes, then commands among faults, and then the wait until all is settled.</summary>
+/// <summary>
+/// One seed: some volumes, then commands among faults, and then the wait until all is settled.
+/// </summary>
 internal sealed class History(World world, Profile profile)
 {
     private const int SettleMs = 240_000, RemedyMs = 4000;
@@ -30,7 +32,8 @@ internal sealed class History(World world, Profile profile)
     private async Task PlayAsync()
     {
         await PrepareAsync();
-        Verb[] verbs = [.. SomeOf(profile.Verbs, 2, 10).SelectMany(one => Enumerable.Repeat(one, one.Weight))];
+        Verb[] verbs =
+            [.. SomeOf(profile.Verbs, 2, 10).SelectMany(one => Enumerable.Repeat(one, one.Weight))];
         Fault[] faults = SomeOf([.. Fault.All, .. profile.Faults], 1, 4);
         int calm = _random.Pick([1, 2, 2, 4]);
         for (int left = _random.Next(4, 13); left > 0; left--)
@@ -90,7 +93,8 @@ internal sealed class History(World world, Profile profile)
             await VolumeVerbs.CreateAsync(step);
             await VolumeVerbs.AttachAsync(step, step.Name, takesOver: false);
             ModelAttachment device = cluster.HostOf(step.Node.Id).Daemon!.Volumes.Find(step.Name)!;
-            _ = await Task.WhenAll(Enumerable.Range(0, 3).Select(at => device.WriteAsync(at, world.NextStamp())));
+            _ = await Task.WhenAll(
+                Enumerable.Range(0, 3).Select(at => device.WriteAsync(at, world.NextStamp())));
             if (_random.OneIn(2))
             {
                 _ = await step.CallAsync(VolumeApi.DetachVolume.For(step.Name), new());
@@ -132,7 +136,8 @@ internal sealed class History(World world, Profile profile)
 
         // Some histories go on for a while, to see whether the cluster stays at rest.
         int leastMs = _random.OneIn(10) ? 40_000 : 2000;
-        for (int waitedMs = 500; Unsettled() is var left && (left is not null || waitedMs < leastMs); waitedMs += 500)
+        for (int waitedMs =
+            500; Unsettled() is var left && (left is not null || waitedMs < leastMs); waitedMs += 500)
         {
             if (waitedMs > SettleMs)
             {

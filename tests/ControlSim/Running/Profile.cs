@@ -13,7 +13,8 @@ internal sealed record Profile(string Name, Verb[] Verbs)
         {
             PrepareAsync = SnapshotVerbs.PrepareAsync, Faults = DataFaults.All,
         },
-        new("copies", [.. SnapshotVerbs.All, .. VolumeVerbs.Volumes, .. VolumeVerbs.Replicas, .. NodeVerbs.All])
+        new("copies",
+            [.. SnapshotVerbs.All, .. VolumeVerbs.Volumes, .. VolumeVerbs.Replicas, .. NodeVerbs.All])
         {
             PrepareAsync = SnapshotVerbs.PrepareAsync, Faults = DataFaults.All,
         },
@@ -21,7 +22,8 @@ internal sealed record Profile(string Name, Verb[] Verbs)
         {
             PrepareAsync = ScheduleVerbs.PrepareAsync, Faults = DataFaults.All,
         },
-        new("standbys", [.. StandbyVerbs.All, .. StandbyVerbs.All, .. SnapshotVerbs.All, .. VolumeVerbs.Volumes])
+        new("standbys",
+            [.. StandbyVerbs.All, .. StandbyVerbs.All, .. SnapshotVerbs.All, .. VolumeVerbs.Volumes])
         {
             PrepareAsync = StandbyVerbs.PrepareAsync, Faults = DataFaults.All, Clusters = 2,
         },

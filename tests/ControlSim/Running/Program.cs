@@ -125,7 +125,8 @@ internal sealed class Program(string[] args)
             if (world.Failure is var (check, text))
             {
                 failures.Add((seed, check, text));
-                if (Text("--traces") is { } path && failures.Count(one => one.Check == check) <= TracesOfCheck)
+                if (Text("--traces") is { } path &&
+                    failures.Count(one => one.Check == check) <= TracesOfCheck)
                 {
                     await using var file = new StreamWriter($"{Directory.CreateDirectory(path)}/{seed}");
                     _ = await History.RunAsync(seed, file.WriteLine);

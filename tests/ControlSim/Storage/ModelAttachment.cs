@@ -101,13 +101,16 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
         Changed.Raise();
     }
 
-    /// <summary>Waits until a request succeeds at a writer with a quorum; false if the volume is gone.</summary>
+    /// <summary>
+    /// Waits until a request succeeds at a writer with a quorum; false if the volume is gone.
+    /// </summary>
     public async Task<bool> SubmitAsync(Func<ModelWriter, bool> attempt)
     {
         _waiting++;
         await daemon.Time.DelayAsync(daemon.World.Random.Next(1, 20));
         Follow();
-        while (Loss is null && !(!Served.IsHeld && Writer is { } writer && writer.CanServe() && attempt(writer)))
+        while (Loss is null &&
+            !(!Served.IsHeld && Writer is { } writer && writer.CanServe() && attempt(writer)))
         {
             await Changed.Next;
         }
@@ -117,7 +120,8 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
     }
 
     /// <param name="stamp">0 for zeros.</param>
-    public Task<bool> WriteAsync(int block, long stamp) => SubmitAsync(writer => writer.TryWrite(block, stamp));
+    public Task<bool> WriteAsync(int block, long stamp) =>
+        SubmitAsync(writer => writer.TryWrite(block, stamp));
 
     public HeldVolume Held() => new(
         Name, IsServed,

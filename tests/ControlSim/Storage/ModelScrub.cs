@@ -67,7 +67,8 @@ internal sealed class ModelScrub(ModelAttachment attachment)
         State = ended;
     }
 
-    // Returns the rotten blocks that it notices and cannot repair. Without checksums, a majority may be wrong.
+    // Returns the rotten blocks that it notices and cannot repair. Without checksums, a majority may be
+    // wrong.
     private static IEnumerable<Block> Repair(VolumeRecord volume, List<ModelReplica> replicas, int block)
     {
         List<ModelReplica> rotten = replicas.FindAll(one => one.Blocks[block] is { IsRotten: true });

@@ -177,7 +177,8 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
             Node = Host.Id, Version = CommandLevels.ReleaseOf(Host.Level), Level = Host.Level, Disks = disks,
             FreeBytes = disks.Sum(disk => disk.FreeBytes), TotalBytes = disks.Sum(disk => disk.TotalBytes),
             PromisedBytes = disks.Sum(disk => disk.PromisedBytes),
-            DiskProblem = disks.All(disk => disk.Problem is not null) ? disks.FirstOrDefault()?.Problem : null,
+            DiskProblem =
+                disks.All(disk => disk.Problem is not null) ? disks.FirstOrDefault()?.Problem : null,
             CertificateExpiresAt = daemon.Time.GetUtcNow().AddDays(90),
             HasDevices = true, DecidesRemovals = true,
             Control = daemon.Control.Notes,

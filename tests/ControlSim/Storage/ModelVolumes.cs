@@ -20,7 +20,8 @@ internal sealed class ModelVolumes(Daemon daemon)
     public void Map(RpcRoutes routes)
     {
         routes.Map(
-            NodeRpcs.Attach, (request, ended) => InTurnAsync(request.Volume, () => AttachAsync(request, ended)));
+            NodeRpcs.Attach,
+            (request, ended) => InTurnAsync(request.Volume, () => AttachAsync(request, ended)));
         routes.Map(NodeRpcs.Detach, (request, _) => InTurnAsync(request.Volume, () => DetachAsync(request)));
         routes.MapOrder(NodeRpcs.Scrub, request =>
         {

@@ -261,7 +261,8 @@ internal sealed class ModelWriter(ModelAttachment attachment, ulong epoch)
         }
 
         Step();
-        foreach (ModelReplica target in Stream.Where(one => !one.IsWhole && Stream.Exists(any => any.IsWhole) &&
+        foreach (ModelReplica target in Stream.Where(
+            one => !one.IsWhole && Stream.Exists(any => any.IsWhole) &&
             Stage is PrimaryStage.Serving or PrimaryStage.Reconciling))
         {
             int block = target.Written.AsSpan().CommonPrefixLength(_written);
@@ -284,7 +285,8 @@ internal sealed class ModelWriter(ModelAttachment attachment, ulong epoch)
     {
         if (InForce.Next is { } begun)
         {
-            return Volume.Wanted is not null && IsSettled ? InForce with { Group = begun, Next = null } : null;
+            return Volume.Wanted is not null && IsSettled
+                ? InForce with { Group = begun, Next = null } : null;
         }
 
         Degrading degrading = VolumePlaces.DegradingOf(Volume, _daemon.Log.State);
