@@ -114,8 +114,7 @@ internal sealed class Cluster
             CommandSubject.Of(Encode(command)) is { Volume: { } name, Version: null } &&
             before.Volume(name)?.Id != id)
         {
-            return new() { Status = CommandStatus.NotFound, Problem =
-                $"volume {name} was deleted meanwhile" };
+            return new() { Status = CommandStatus.NotFound, Problem = $"volume {name} was deleted" };
         }
 
         (ClusterState after, CommandAnswer answer) = World.UsesJson

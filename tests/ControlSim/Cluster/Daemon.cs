@@ -93,8 +93,13 @@ internal sealed class Daemon : IClusterHost, IClusterNode
 
     public void Start()
     {
-        Addresses.Merge(Cluster.Hosts.Where(host => host.Id != 0)
-            .Select(host => new NodeContact(host.Id, host.Address, null, host.Level, 1)));
+        NodeContact[] contacts = [.. Cluster.Hosts.Where(host => host.Id != 0)
+            .Select(host => new NodeContact(host.Id, host.Address, null, host.Level, World.NowMs + 1))];
+        foreach (Daemon daemon in Cluster.Daemons)
+        {
+            daemon.Addresses.Merge(contacts);
+        }
+
         Storage.Map(Context.Rpcs);
         Store.Map(Context.Rpcs);
         Volumes.Map(Context.Rpcs);

@@ -67,6 +67,8 @@ internal static partial class Adviser
         .Where(one => step.Volume.IsWanted(one.Id)).Select(step.Cluster.DiskOf)
         .All(disk => disk.IsLost || kept.Contains(disk.Host.Name));
 
-    [GeneratedRegex(@"(?:systemctl restart qublk' on|qublk) (?!status|\w+ (?:list|show|explain|check))[\w@ -]*\w", RegexOptions.None, 1000)]
+    [GeneratedRegex(
+        @"(?:systemctl restart qublk' on|qublk) (?!status|\w+ (?:list|show|explain|check))[\w@ -]*\w",
+        RegexOptions.None, 1000)]
     private static partial Regex Command();
 }

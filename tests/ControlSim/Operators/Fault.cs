@@ -18,8 +18,8 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
             time?.Freeze();
             return () => time?.Thaw();
         }) { Delays = true },
-        Switch(
-            "cut off", (disk, isOn) => disk.Host.IsCutOff = isOn || disk.Host.IsLost) with { Delays = true },
+        Switch("cut off", (disk, isOn) =>
+            disk.Host.IsCutOff = isOn || disk.Host.IsLost) with { Delays = true },
         Switch("lossy network", (disk, isOn) => disk.Host.IsLossy = isOn) with { Delays = true },
         Switch("unknown outcomes", (disk, isOn) => disk.Host.Cluster.IsDoubtful = isOn),
         Switch("pull disk", (disk, isOn) => disk.IsPulled = isOn),

@@ -93,7 +93,8 @@ internal sealed class Step(Cluster cluster, int seed)
     /// <summary>The same, for a goal of its volume. Another volume may have taken the name.</summary>
     public Task ChangeAsync<TRequest, TReply>(
         Endpoint<TRequest, TReply> endpoint, TRequest request, Func<VolumeRecord, bool> isDone) =>
-        AchieveAsync(endpoint, request, state => state.Volumes.All(one => one.Id != Volume.Id) ||
+        AchieveAsync(endpoint, request, state =>
+            state.VolumeWithId(Volume.Id) is null or { Standing: VolumeStanding.Deleting } ||
             state.Volumes.Any(one => (one.Id == Volume.Id || one.Name == Name) && isDone(one)));
 
     /// <summary>Returns false after a refusal.</summary>

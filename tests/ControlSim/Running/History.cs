@@ -72,10 +72,12 @@ internal sealed class History(World world, Profile profile)
             var made = new Cluster(world, $"{(char)('a' + number)}", nodes, hasWitness: _random.OneIn(8));
             if (_random.OneIn(10))
             {
-                _random.Pick(made.Hosts).Level = ClusterRules.StandbyLevel;
+                _random.Pick(made.Hosts).Level = Math.Max(made.State.Level, _random.Pick(profile.OlderLevels));
             }
 
-            foreach (NodeRecord node in made.State.Nodes.Where(one => !one.IsWitness && _random.OneIn(2)))
+            bool hasDisks = made.Hosts.TrueForAll(host => host.Level >= ClusterRules.PoliciesLevel);
+            foreach (NodeRecord node in
+                made.State.Nodes.Where(one => hasDisks && !one.IsWitness && _random.OneIn(2)))
             {
                 var extra = new DiskRecord("extra", "/extra") { Class = _random.OneIn(4) ? null : "fast" };
                 _ = made.Commit(new SetDisks(node.Id, node.Version, [.. node.Disks, extra]));
@@ -134,16 +136,22 @@ internal sealed class History(World world, Profile profile)
             await world.Time.DelayAsync(500);
         }
 
+        // Beside release 0.1, the cluster leaves detached volumes alone. So that node is upgraded now.
+        if (world.Clusters[0].Hosts.Find(host => host.Level < ClusterRules.JobsLevel) is { } old)
+        {
+            old.Level = ClusterRules.Level;
+            await Fault.Kill.RunAsync(old.Disks[0], lastsMs: 1000);
+        }
+
         // Some histories go on for a while, to see whether the cluster stays at rest.
         int leastMs = _random.OneIn(10) ? 40_000 : 2000;
-        for (int waitedMs =
-            500; Unsettled() is var left && (left is not null || waitedMs < leastMs); waitedMs += 500)
+        for (int waitedMs = 500; waitedMs < leastMs || Unsettled() is not null; waitedMs += 500)
         {
-            if (waitedMs > SettleMs)
+            if (waitedMs > SettleMs && Unsettled() is { } left)
             {
                 await ForAllAsync((check, step) =>
                     check is HealthCheck ? check.FinishAsync(step) : Task.CompletedTask);
-                world.Fail(left!.Check, left.Text);
+                world.Fail(left.Check, left.Text);
             }
 
             if (waitedMs % RemedyMs == 0)

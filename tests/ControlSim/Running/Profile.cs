@@ -6,7 +6,10 @@ internal sealed record Profile(string Name, Verb[] Verbs)
     public static Profile[] All { get; } =
     [
         new("replicas", [.. VolumeVerbs.Replicas, .. VolumeVerbs.Attachments]),
-        new("nodes", [.. VolumeVerbs.Replicas, .. NodeVerbs.All]),
+        new("nodes", [.. VolumeVerbs.Replicas, .. NodeVerbs.All])
+        {
+            OlderLevels = [0, ClusterRules.WitnessLevel],
+        },
         new("volumes",
             [.. VolumeVerbs.Volumes, .. VolumeVerbs.Replicas, .. VolumeVerbs.Attachments, .. NodeVerbs.All]),
         new("snapshots", [.. SnapshotVerbs.All, .. SnapshotVerbs.All, .. VolumeVerbs.Attachments])
@@ -30,6 +33,9 @@ internal sealed record Profile(string Name, Verb[] Verbs)
     ];
 
     public int Clusters { get; init; } = 1;
+
+    /// <summary>In some histories, one node announces one of these.</summary>
+    public int[] OlderLevels { get; init; } = [ClusterRules.StandbyLevel];
 
     /// <summary>Those that it has beside the usual ones.</summary>
     public Fault[] Faults { get; init; } = [];

@@ -9,7 +9,7 @@ internal static partial class Traces
     public static string Brief(byte[] json) => Noise().Replace(Encoding.UTF8.GetString(json), "");
 
     [GeneratedRegex(
-        """ "\w+":(?:false|0|null|"\w{64}"|\[\])(?:,|(?=\})) | "nonce":\d+, | (?<="\w{4})[0-9a-f]{28,} | " """,
+        """ "\w+":(?:false|0|\d{13,}|null|"\w{64}"|\[\])(?:,|(?=\})) | (?<="\w{4})[0-9a-f]{28,} | " """,
         RegexOptions.IgnorePatternWhitespace, 1000)]
     private static partial Regex Noise();
 }

@@ -158,8 +158,10 @@ internal sealed class ModelReplica(ModelDisk disk, PeerReplicaRequest request)
         };
         if (fault != ReplicaFault.None)
         {
-            return new() { Name = Name, Image = Image, IsOpen = false, Fault = fault, Problem =
-                disk.Problem };
+            return new()
+            {
+                Name = Name, Image = Image, IsOpen = false, Fault = fault, Problem = disk.Problem,
+            };
         }
 
         return new ReplicaStatus
