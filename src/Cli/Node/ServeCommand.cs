@@ -49,8 +49,8 @@ internal static class ServeCommand
         Setting("peers", "Current addresses of other nodes, with commas; one is needed after all nodes " +
             "have changed theirs"),
         Setting("window", "Memory for writes in flight, per attached volume (default: 32M)"),
-        Setting("pacing", "Whether bulk writes, and copies and reads of snapshots, yield to commits on " +
-            "this node: on (default) or off"),
+        Setting("pacing", "Whether bulk writes, resyncs, and copies and reads of snapshots yield to other " +
+            "requests on this node: on (default) or off"),
         Setting("polling", "Whether a busy I/O thread polls for a moment before it sleeps, which trades " +
             "idle processor time for latency: on (default) or off"),
         Setting("batching", "Whether replicas that the quorum does not need may get short writes in " +

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Hosting;
+using Ublk.Node.Operations;
 using Ublk.Testing;
 using Ublk.Tests.Unit.Identity;
 using Xunit;
@@ -21,7 +22,11 @@ public sealed class UpkeepTests
         using var ending = new CancellationTokenSource();
 
         // No timer takes this period.
-        Task upkeep = cluster.Nodes[0].Operations.RunAsync(TimeSpan.Zero, context, ending.Token);
+        ClusterOperations operations = cluster.Nodes[0].Operations;
+        Task orphans = operations.Orphans.RunAsync(TimeSpan.Zero, ending.Token);
+        Task upkeep = Task.WhenAll(
+            context.WatchAsync("list of jobs", operations.Jobs.FollowAsync(ending.Token), ending.Token),
+            context.WatchAsync("removal of orphans", orphans, ending.Token));
         await Wait.UntilAsync(() => Task.FromResult(faults.Count > 0), () => "no fault is reported");
         Assert.False(upkeep.IsCompleted);
 
