@@ -89,8 +89,8 @@ internal static class SnapshotCopies
     /// </summary>
     /// <param name="volume">Null if the metadata does not have it.</param>
     public static bool IsStillNeeded(
-        ClusterState state, VolumeRecord? volume, string snapshot, Func<ReplicaRecord,
-        bool>? counts = null) =>
+        ClusterState state, VolumeRecord? volume, string snapshot,
+        Func<ReplicaRecord, bool>? counts = null) =>
         volume?.AllSnapshots.FirstOrDefault(one => one.Id == snapshot) is not { } known ||
         (!known.IsDeleted && !known.IsSafe(state, volume, counts));
 

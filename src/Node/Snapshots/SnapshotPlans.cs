@@ -22,9 +22,8 @@ internal static class SnapshotPlans
         }
 
         // Another rollback may have begun, and even ended, before this look.
-        RestoreRecord last =
-            volume.Restore ?? volume.Restored?.LastOrDefault(span => span.Epoch >= own.FirstEpoch)?.Restore ??
-                own;
+        RestoreRecord last = volume.Restore ??
+            volume.Restored?.LastOrDefault(span => span.Epoch >= own.FirstEpoch)?.Restore ?? own;
         if (last.Source != own.Source)
         {
             return new End($"a rollback to snapshot {last.Title} has taken this one's place", ExitCode.Busy);

@@ -84,7 +84,8 @@ internal sealed class ProgressCheck : Check
         int surplus = group.Length - (volume.Policies.Goal?.Replicas ?? group.Length);
         return volume switch
         {
-            { Attachment.IsTemporary: true, Filling: null, Role: not SiteRole.Standby } =>
+            { Attachment.IsTemporary: true, Filling: null }
+                when !StandbyCheck.IsInRounds(cluster.World, volume) =>
                 "temporary attachment stays",
             _ when !canWork => null,
             { IsChanging: true } => "change never ends",

@@ -16,6 +16,7 @@ internal sealed class Cluster
         (World, Name) = (world, name);
         world.Clusters.Add(this);
         SharesBlocks = world.Random.Pick<bool?>([true, true, false, null]);
+        EpochsKept = world.Random.OneIn(5) ? 2 : int.MaxValue;
         for (int number = 1; number <= nodes; number++)
         {
             var host = new Host(this, $"{name}{number}");
@@ -43,6 +44,12 @@ internal sealed class Cluster
 
     /// <summary>Whether its filesystems have reflinks; null if some have.</summary>
     public bool? SharesBlocks { get; }
+
+    /// <summary>How many epochs a replica remembers. It cannot tell what has changed since others.</summary>
+    public int EpochsKept { get; }
+
+    /// <summary>Whether the last step of some copies of new snapshots fails.</summary>
+    public bool HasFileErrors { get; set; }
 
     public SnapshotRoom SnapshotRoom { get; set; } = SnapshotRoom.Default;
 

@@ -6,8 +6,8 @@ namespace Ublk.ControlSim;
 /// </summary>
 internal sealed class ContentsCheck(World world) : Check
 {
-    private readonly Dictionary<string,
-        List<(long AtMs, Contents Contents)>> _states = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, List<(long AtMs, Contents Contents)>> _states =
+        new(StringComparer.Ordinal);
     private readonly Dictionary<string, Contents> _cuts = new(StringComparer.Ordinal);
     private readonly Dictionary<SnapshotKey, ModelImage> _snapshots = [];
     private readonly HashSet<string> _unflushed = new(StringComparer.Ordinal);

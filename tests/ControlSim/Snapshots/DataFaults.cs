@@ -19,6 +19,11 @@ internal static class DataFaults
 
             return null;
         }),
+        new("file errors", disk =>
+        {
+            disk.Host.Cluster.HasFileErrors = true;
+            return () => disk.Host.Cluster.HasFileErrors = false;
+        }),
         new("restart without a disk", disk =>
         {
             disk.IsPulled = true;

@@ -15,11 +15,9 @@ internal readonly record struct Contents(UInt128 Packed)
 
     public static Contents Of(IEnumerable<Block?> blocks) => Of(blocks.Select(block => block?.Stamp ?? 0));
 
-    public override string ToString()
-    {
-        UInt128 all = Packed;
-        return $"[{string.Join(' ', Enumerable.Range(0, Block.Most).Select(at => (ushort)(all >> (Bits * at))))}]";
-    }
+    public override string ToString() => $"[{string.Join(' ', Enumerable.Range(0, Block.Most).Select(At))}]";
+
+    private ushort At(int block) => (ushort)(Packed >> (Bits * block));
 }
 
 /// <summary>Blocks as the product sees them: a number, and then zeros.</summary>
@@ -60,7 +58,7 @@ internal static class BlockBytes
 internal sealed record ModelImage(string Id, ModelReplica Replica)
 {
     private readonly StreamPoint[] _written = [.. Replica.Written];
-    private readonly ulong[] _epochs = [.. Replica.Epochs];
+    private readonly ulong[] _epochs = [.. Replica.Epochs.TakeLast(Replica.Disk.Host.Cluster.EpochsKept)];
 
     public StreamPoint Point { get; } = Replica.Position;
 

@@ -150,6 +150,11 @@ internal sealed class ModelLeases(Daemon daemon)
     private async Task<StoredSnapshot> KeepAsync(PeerKeepRequest request)
     {
         await Store.RequireAsync(Renewed(request.Id).Image.Disk);
+        if (daemon.Cluster.HasFileErrors && World.Random.OneIn(2))
+        {
+            throw new IOException("the record cannot be written");
+        }
+
         if (Renewed(request.Id)
             is not { Saving.IsCompletedSuccessfully: true, Cut: { } cut, Image: var image })
         {

@@ -244,7 +244,7 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
         long replaced = present.BytesBeyond(source.Blocks);
         long written = Block.Bytes * source.Blocks
             .Where((block, at) => block is not null && block != present[at] && !disk.IsOwned(present[at]))
-                .Count();
+            .Count();
         SpaceCost cost = (query.KeepsPresent, space.SharesBlocks) switch
         {
             (true, true) => new(source.Blocks.BytesBeyond(present), replaced),

@@ -29,9 +29,8 @@ internal sealed class SnapshotCheck(World world) : Check
     /// <summary>Takes note of what a command has told its operator.</summary>
     public void Confirm(Step step, SnapshotView view)
     {
-        (SnapshotKey key, Known known) = _known.Last(
-            one => (one.Value.Record.Name, one.Value.Record.Mark, one.Value.Record.TakenAt) == (view.Name,
-                view.Mark, view.TakenAt));
+        (SnapshotKey key, Known known) = _known.Last(one => one.Value.Record is var record &&
+            (record.Name, record.Mark, record.TakenAt) == (view.Name, view.Mark, view.TakenAt));
         known.IsConfirmed = true;
         if (view.State == SnapshotState.Safe && known.CopiesMade < NeededBy(key, step.States))
         {
@@ -59,8 +58,8 @@ internal sealed class SnapshotCheck(World world) : Check
     // Space that a fault takes after the writes were admitted is not their doing. An older node admits all.
     public override void OnWritten(ModelAttachment attachment)
     {
-        foreach (ModelDisk disk in attachment.Writer!.Stream.Select(one => one.Disk)
-            .Where(one => one.Images.Count > 0))
+        foreach (ModelDisk disk in
+            attachment.Writer!.Stream.Select(one => one.Disk).Where(one => one.Images.Count > 0))
         {
             ModelStore store = disk.Host.Daemon!.Store;
             if (attachment.HasFrontend)
@@ -90,8 +89,8 @@ internal sealed class SnapshotCheck(World world) : Check
         {
             int left = cluster.CopiesOf(key)
                 .Count(one => !one.Disk.IsLost || IsNews(_thereAtMs.GetValueOrDefault(one.Disk)));
-            if (copy.IsSound && left +
-                known.DropsMs.Count(IsNews) < NeededBy(key, cluster.States.TakeLast(4)))
+            if (copy.IsSound &&
+                left + known.DropsMs.Count(IsNews) < NeededBy(key, cluster.States.TakeLast(4)))
             {
                 world.Fail("snapshot's copy given up", $"{copy} was deleted, which leaves {left}");
             }
@@ -130,8 +129,8 @@ internal sealed class SnapshotCheck(World world) : Check
                 }
 
                 break;
-            case ReportCopies report when report.Gone.SelectMany(
-                id => cluster.CopiesOf(new(report.Owner, id)))
+            case ReportCopies report when report.Gone
+                .SelectMany(id => cluster.CopiesOf(new(report.Owner, id)))
                 .FirstOrDefault(one => one.Replica.Name.Replica == report.Place.Replica && one.Disk.IsPulled)
                 is { } copy:
                 world.Fail("copy forgotten", $"{copy} is reported as gone");
@@ -169,8 +168,12 @@ internal sealed class SnapshotCheck(World world) : Check
 
     public override async Task FinishAsync(Step step)
     {
-        foreach (SnapshotView view in _known.Count == 0
-            ? [] : (await step.CallAsync(SnapshotApi.Snapshots)).Snapshots)
+        if (_known.Count == 0)
+        {
+            return;
+        }
+
+        foreach (SnapshotView view in (await step.CallAsync(SnapshotApi.Snapshots)).Snapshots)
         {
             if (view.State == SnapshotState.Safe &&
                 step.State.Volume(view.Volume) is { Standing: VolumeStanding.Ready } volume &&
@@ -234,14 +237,14 @@ internal sealed class SnapshotCheck(World world) : Check
     // A rule keeps the first snapshot of each period, until it has those of enough later periods.
     private bool HasReleased(Cluster cluster, string volume, RetentionRule rule, ScheduledSnapshot snapshot)
     {
-        int count =
-            cluster.States.SelectMany(state => state.VolumeWithId(volume)?.RetentionRules(state) ?? [])
+        int count = cluster.States
+            .SelectMany(state => state.VolumeWithId(volume)?.RetentionRules(state) ?? [])
             .Where(rule.Is).Min(one => one.Count);
         IEnumerable<ScheduledSnapshot> taken = ScheduledSnapshot.Among(
             _known.Where(one => one.Key.Volume == volume).Select(one => one.Value.Record));
         return !taken.Where(one => one.Rules is [] || one.Rules.Any(rule.Is)).OrderBy(one => one.At)
             .DistinctBy(one => rule.Period.StartOf(one.At)).TakeLast(count)
-                .Any(one => one.Name == snapshot.Name);
+            .Any(one => one.Name == snapshot.Name);
     }
 
     private string? WorkLeft(Cluster cluster, VolumeRecord volume, SnapshotKey key)

@@ -13,6 +13,9 @@ internal static class SnapshotVerbs
         new("snapshot of a group", 2, step =>
             TakeAsync(step, [.. step.State.Volumes.Select(one => one.Name)])),
         new("snapshot delete", 2, DeleteAsync),
+        new("attach during a rollback", 1, step => step.InterruptAsync(RollBackAsync, WriteAsync)),
+        new("delete during a copy", 1, step => step.InterruptAsync(
+            adding => VolumeVerbs.AddReplicaAsync(adding, new()), DeleteAsync)),
         new("read", 1, ReadAsync),
         new("clone", 2, CloneAsync),
         new("import", 1, FillAsync),
@@ -54,6 +57,21 @@ internal static class SnapshotVerbs
     public static Task DetachAsync(Step step, IEnumerable<string> volumes) => Task.WhenAll(volumes
         .Where(name => !step.Random.OneIn(8) && step.State.Volume(name) is { Attachment.IsTemporary: false })
         .Select(name => step.CallAsync(VolumeApi.DetachVolume.For(name), new())));
+
+    /// <summary>Lets a second operator act after some commits of a first one's command.</summary>
+    public static async Task InterruptAsync(this Step step, Func<Step, Task> first, Func<Step, Task> second)
+    {
+        Task begun = step.TryAsync(first);
+        step.World.Watch(begun);
+        for (int commits = step.Random.Next(1, 9); commits > 0; commits--)
+        {
+            _ = await Task.WhenAny(begun, step.Cluster.Committed.Next);
+        }
+
+        await step.World.Time.DelayAsync(step.Random.Next(step.World.CopyMs));
+        await second(new Step(step.Cluster, step.Random.Next()));
+        await begun;
+    }
 
     private static SnapshotRecord AnySnapshot(Step step)
     {
@@ -156,8 +174,7 @@ internal static class SnapshotVerbs
         return step.CallAsync(VolumeApi.CreateVolume, new()
         {
             Name = VolumeVerbs.FreeName(step), From = $"{step.Name}@{source.Name}",
-                SizeBytes = source.SizeBytes,
-            Replicas = step.Random.Next(1, 4),
+            SizeBytes = source.SizeBytes, Replicas = step.Random.Next(1, 4),
         });
     }
 

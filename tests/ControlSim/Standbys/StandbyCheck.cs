@@ -15,6 +15,11 @@ internal sealed class StandbyCheck(World world) : Check
 
     private ContentsCheck Contents => world.Check<ContentsCheck>();
 
+    /// <summary>Whether a standby's rounds attach the volume again and again.</summary>
+    public static bool IsInRounds(World world, VolumeRecord volume) => volume.Role == SiteRole.Standby ||
+        world.Clusters.SelectMany(cluster => cluster.State.Standbys)
+            .Any(standby => standby.Members.Any(member => member.Source == volume.Id));
+
     public void RequireNothingLost(Step step)
     {
         if (_lossOfPromotion.GetValueOrDefault(step.Volume.Id, "it was not promoted") is { } loss)
@@ -67,9 +72,9 @@ internal sealed class StandbyCheck(World world) : Check
 
     public override IEnumerable<Failure> Unsettled(Cluster cluster) =>
         from standby in cluster.State.Standbys
-        where standby.IsSwitching || (standby.Members.All(member => CanFollow(cluster, member)) &&
-            _receivedAtMs.GetValueOrDefault(standby.Members[0].Volume) <= world.Check<SnapshotCheck>()
-                .LastFaultMs)
+        let receivedAtMs = _receivedAtMs.GetValueOrDefault(standby.Members[0].Volume)
+        where standby.IsSwitching || (receivedAtMs <= world.Check<SnapshotCheck>().LastFaultMs &&
+            standby.Members.All(member => CanFollow(cluster, member)))
         select new Failure(
             standby.IsSwitching ? "switch never ends" : "standby never follows", $"{standby.Problem}");
 

@@ -14,10 +14,10 @@ internal static class StandbyVerbs
         new("standby delete", 1, Where(SiteRole.Standby, step => step.AchieveAsync(
             StandbyApi.DeleteStandby.For(step.Name), Nothing.Value,
             state => state.Volume(step.Name) is null))),
-        new("call a switch off", 1, Where(SiteRole.Standby, step => InterruptAsync(
-            step, () => step.CallAsync(StandbyApi.CancelSwitch.For(step.Name))))),
-        new("take the source back", 2, Where(SiteRole.Standby, step => InterruptAsync(
-            step, () => Where(SiteRole.Demoted, ForceAsync)(step)))),
+        new("call a switch off", 1, Where(SiteRole.Standby, step => step.InterruptAsync(
+            SwitchAsync, other => other.CallAsync(StandbyApi.CancelSwitch.For(step.Name))))),
+        new("take the source back", 2, Where(SiteRole.Standby, step => step.InterruptAsync(
+            SwitchAsync, Where(SiteRole.Demoted, ForceAsync)))),
     ];
 
     /// <summary>
@@ -32,8 +32,8 @@ internal static class StandbyVerbs
 
         Step there = StepIn(step.Cluster.Other, step);
         await CreateAsync(there, mayCrowd: false);
-        for (int left =
-            step.Random.OneIn(8) ? 0 : 100; left > 0 && there.State.Standbys[0].Point is null; left--)
+        bool waits = !step.Random.OneIn(8);
+        while (waits && there.State.Standbys[0] is { Point: null, Problem: null })
         {
             await step.World.Time.DelayAsync(200);
         }
@@ -77,7 +77,7 @@ internal static class StandbyVerbs
         _ = await step.CallAsync(StandbyApi.CreateStandby, new()
         {
             Volumes = names, Sources = sources, Access = "{}",
-                EverySeconds = step.Random.Pick([1, 5, 10, 10]),
+            EverySeconds = step.Random.Pick([1, 5, 10, 10]),
             Keep = step.Random.Next(1, 3), KeepHourly = 0, Replicas = step.Random.Next(3),
         });
     }
@@ -98,12 +98,5 @@ internal static class StandbyVerbs
         {
             await step.AwaitAsync(job);
         }
-    }
-
-    private static async Task InterruptAsync(Step step, Func<Task> interrupt)
-    {
-        step.World.Watch(step.TryAsync(SwitchAsync));
-        await step.World.Time.DelayAsync(step.Random.Next(500 + (3 * step.World.CopyMs)));
-        await interrupt();
     }
 }

@@ -169,9 +169,8 @@ internal sealed partial class SnapshotStore(
     {
         LoadDisks();
         _folders.RequireRead(image);
-        CopyRecord[] Spared() =>
-            [.. Copies.Where(one => one.Record.Replica == replica && isNeeded(one))
-                .Select(one => one.Record)];
+        CopyRecord[] Spared() => [.. Copies
+            .Where(one => one.Record.Replica == replica && isNeeded(one)).Select(one => one.Record)];
         Task leases = Task.CompletedTask;
         lock (_lock)
         {
