@@ -9,7 +9,6 @@ internal sealed class History(World world, Profile profile)
 
     private readonly Random _random = world.Random;
     private readonly List<(string Name, Task Work)> _commands = [];
-    private int _faults;
 
     public static async Task<World> RunAsync(int seed, Action<string>? print)
     {
@@ -117,7 +116,7 @@ internal sealed class History(World world, Profile profile)
     // Right after a commit, work is between two of its steps.
     private async Task StrikeAsync(Fault fault, Cluster cluster)
     {
-        _faults++;
+        world.Faults++;
         Task late = world.Time.DelayAsync(_random.Next(6000));
         for (int commits = _random.Next(8); commits > 0; commits--)
         {
@@ -126,12 +125,12 @@ internal sealed class History(World world, Profile profile)
 
         await world.Time.DelayAsync(_random.Next(_random.Pick([3, 30, 1000])));
         await fault.RunAsync(Fault.TargetIn(cluster), _random.Next(_random.Pick([1000, 8000, 8000, 30_000])));
-        _faults--;
+        world.Faults--;
     }
 
     private async Task SettleAsync()
     {
-        while (_faults > 0)
+        while (world.Faults > 0)
         {
             await world.Time.DelayAsync(500);
         }
@@ -165,7 +164,7 @@ internal sealed class History(World world, Profile profile)
         await ForAllAsync((check, step) => check.FinishAsync(step));
     }
 
-    private Failure? Unsettled() => world.Clusters
+    private Failure? Unsettled() => world.Faults > 0 ? new("fault never ends", "") : world.Clusters
         .SelectMany(cluster => world.Checks.SelectMany(check => check.Unsettled(cluster)))
         .Concat(_commands.Where(one => !one.Work.IsCompleted)
             .Select(one => new Failure("command never ends", one.Name)))

@@ -11,6 +11,8 @@ internal sealed class ContentsCheck(World world) : Check
     private readonly Dictionary<string, Contents> _cuts = new(StringComparer.Ordinal);
     private readonly Dictionary<SnapshotKey, ModelImage> _snapshots = [];
     private readonly HashSet<string> _unflushed = new(StringComparer.Ordinal);
+    private readonly List<Block?> _cutBlocks = [];
+    private readonly Dictionary<string, long> _writtenAtMs = new(StringComparer.Ordinal);
     private int _disturbances = world.Random.Next(8);
 
     /// <summary>What the operators have sent to the volumes that they fill, by ID.</summary>
@@ -18,6 +20,8 @@ internal sealed class ContentsCheck(World world) : Check
 
     /// <summary>The restores that have ended well.</summary>
     public List<(long AtMs, string Title)> Restored { get; } = [];
+
+    public Signal OwnWrite { get; } = new();
 
     public static string VolumeOf(string mark) => $"{SnapshotRules.Mark(mark).Volume}";
 
@@ -42,6 +46,7 @@ internal sealed class ContentsCheck(World world) : Check
     public override void OnCut(ModelImage cut)
     {
         _cuts[cut.Mark] = cut.Contents;
+        _cutBlocks.AddRange(cut.Blocks);
 
         // Hosts write too seldom to meet a cut by chance.
         if (world.Random.OneIn(3) && _disturbances-- > 0)
@@ -70,9 +75,11 @@ internal sealed class ContentsCheck(World world) : Check
         if (!attachment.HasFrontend)
         {
             _ = _unflushed.Add(attachment.Id);
+            OwnWrite.Raise();
             return;
         }
 
+        _writtenAtMs[attachment.Id] = world.NowMs;
         Add(attachment.Id, Contents.Of(attachment.Daemon.Cluster.Truths[attachment.Id].Stamps));
     }
 
@@ -91,8 +98,7 @@ internal sealed class ContentsCheck(World world) : Check
             else if (!ReferenceEquals(old, now))
             {
                 Follow(cluster, old, now, command);
-                if (now is { Standing: VolumeStanding.Ready, Unavailability: null } ||
-                    VolumeVerbs.IsUsed(now))
+                if (now is { Standing: VolumeStanding.Ready, Unavailability: null })
                 {
                     RequireWhole(cluster, now);
                 }
@@ -114,11 +120,18 @@ internal sealed class ContentsCheck(World world) : Check
             case EndRound:
                 Complete(cluster, now, At(now.Common!.OtherMark));
                 break;
-            case BeginRollback when VolumeVerbs.IsUsed(now):
-                world.Fail("rolled back in use", $"{now.Name} is rolled back under its host");
+            case BeginRollback or BeginStandby or AttachVolume
+                when VolumeVerbs.IsUsed(now) && now.Unavailability is not null:
+                world.Fail("overwritten in use", $"{now.Name} has a host, but {now.Unavailability}");
+                break;
+            case ReportDamage { Found: [{ Snapshot: null } found, ..] }
+                when found.Text.StartsWith("a snapshot", StringComparison.Ordinal) &&
+                    !_cutBlocks.Exists(block => block is { IsRotten: true }):
+                world.Fail("damage invented", $"nothing of {now.Name} has rotted, but {found.Text}");
                 break;
             case BeginRollback when old.IsComplete && now.Snapshot(now.Restore!.Undo ?? "") is { } undo &&
-                At(undo.Mark) != Of(now.Id):
+                !AreOfOneMoment([undo.Mark], _writtenAtMs.GetValueOrDefault(now.Id) + 1):
+                // Another rollback may have come between, but no write of a host.
                 world.Fail("undo outdated", $"{undo.Name} has {At(undo.Mark)}, and {now.Name} {Of(now.Id)}");
                 break;
             case PromoteStandby when now.Restore is { Problem: null } restore &&

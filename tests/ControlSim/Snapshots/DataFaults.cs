@@ -31,42 +31,59 @@ internal static class DataFaults
             disk.Host.Start();
             return () => disk.IsPulled = false;
         }),
-        new("kill, then lose the other disks", disk =>
-        {
-            disk.Host.Kill();
-            return () =>
-            {
-                foreach (ModelDisk other in disk.Host.Cluster.Hosts.Except([disk.Host])
-                    .SelectMany(host => host.Disks).Where(one => one.Replicas.Count > 0))
-                {
-                    other.IsLost |= Fault.LeavesACopy(disk.Host.Cluster, one => one == other);
-                }
-
-                disk.Host.Start();
-            };
-        }),
     ];
 
-    /// <summary>Sometimes leaves little space for what a command is about to write.</summary>
-    public static void MayCrowd(Step step)
+    /// <summary>Sometimes spoils what a command is about to write.</summary>
+    public static void MaySpoil(Step step)
     {
-        if (step.Random.OneIn(6))
+        switch (step.Random.Next(16))
         {
-            Announce("begins");
-            Action end = Crowd(step.Cluster, leastBlocks: 1);
-            step.World.Time.After(10_000, () =>
-            {
-                Announce("ends");
-                end();
-            });
+            case < 3:
+                var crowding = new Fault("crowd all disks", _ => Crowd(step.Cluster, leastBlocks: 1));
+                step.World.Watch(StrikeAsync(step, crowding, step.Cluster.Hosts[0].Disks[0]));
+                break;
+            case < 5:
+                step.World.Watch(StrandAsync(step));
+                break;
+        }
+    }
+
+    // A replica misses all but the first write, and is then the only one left.
+    private static async Task StrandAsync(Step step)
+    {
+        Cluster cluster = step.Cluster;
+        Task written = step.World.Check<ContentsCheck>().OwnWrite.Next;
+        step.World.Faults++;
+        _ = await Task.WhenAny(written, step.World.Time.DelayAsync(6000));
+        await step.World.Time.DelayAsync(0);
+        step.World.Faults--;
+        ModelDisk[] disks = [.. cluster.State.Volumes.Where(one => one.Unavailability is not null)
+            .SelectMany(one => one.Replicas).Select(cluster.DiskOf)];
+        if (!written.IsCompleted || disks.Length < 2)
+        {
+            return;
         }
 
-        void Announce(string what)
+        var stranding = new Fault("pull disk, then lose the others", kept =>
         {
-            step.World.Trace?.Invoke($"FAULT crowd all disks {what}");
-            step.World.Checks.ForEach(check => check.OnFault(step.Cluster));
-            step.Cluster.Stir();
-        }
+            kept.IsPulled = true;
+            return () =>
+            {
+                kept.IsPulled = false;
+                foreach (ModelDisk other in disks.Except([kept]))
+                {
+                    other.IsLost |= Fault.LeavesACopy(cluster, one => one == other);
+                }
+            };
+        });
+        await StrikeAsync(step, stranding, step.Random.Pick(disks));
+    }
+
+    private static async Task StrikeAsync(Step step, Fault fault, ModelDisk disk)
+    {
+        step.World.Faults++;
+        await fault.RunAsync(disk, step.Random.Next(2000, 10_000));
+        step.World.Faults--;
     }
 
     // Equal disks fill together: to where snapshots are dropped, or to where the daemon's writes are refused.

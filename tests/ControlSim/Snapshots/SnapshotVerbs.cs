@@ -63,12 +63,12 @@ internal static class SnapshotVerbs
     {
         Task begun = step.TryAsync(first);
         step.World.Watch(begun);
-        for (int commits = step.Random.Next(1, 9); commits > 0; commits--)
+        for (int commits = step.Random.Next(step.Random.Pick([2, 9])); commits > 0; commits--)
         {
             _ = await Task.WhenAny(begun, step.Cluster.Committed.Next);
         }
 
-        await step.World.Time.DelayAsync(step.Random.Next(step.World.CopyMs));
+        await step.World.Time.DelayAsync(step.Random.Next(100 + step.World.CopyMs));
         await second(new Step(step.Cluster, step.Random.Next()));
         await begun;
     }
@@ -139,7 +139,7 @@ internal static class SnapshotVerbs
                 one => one.Id == step.Volume.Id || (one.Snapshot(name) is not null && step.Random.OneIn(3)))
             .Select(one => one.Name)];
         await DetachAsync(step, volumes);
-        DataFaults.MayCrowd(step);
+        DataFaults.MaySpoil(step);
         (int first, long beganMs) = (step.Cluster.States.Count - 1, step.World.NowMs);
         IEnumerable<VolumeRecord> Records() =>
             step.Cluster.States.Skip(first).SelectMany(state => state.Volumes)
@@ -170,7 +170,7 @@ internal static class SnapshotVerbs
     private static Task CloneAsync(Step step)
     {
         SnapshotRecord source = AnySnapshot(step);
-        DataFaults.MayCrowd(step);
+        DataFaults.MaySpoil(step);
         return step.CallAsync(VolumeApi.CreateVolume, new()
         {
             Name = VolumeVerbs.FreeName(step), From = $"{step.Name}@{source.Name}",
@@ -181,7 +181,7 @@ internal static class SnapshotVerbs
     private static async Task FillAsync(Step step)
     {
         Block[] blocks = [.. Enumerable.Range(0, 3).Select(_ => new Block(step.World.NextStamp()))];
-        DataFaults.MayCrowd(step);
+        DataFaults.MaySpoil(step);
         VolumeView volume = await step.CallAsync(
             VolumeApi.CreateVolume,
             new() { Name = VolumeVerbs.FreeName(step), SizeBytes = 4 * Block.Bytes, Filling = "an image" });

@@ -5,7 +5,7 @@ internal static class StandbyVerbs
 {
     public static Verb[] All { get; } =
     [
-        new("standby create", 5, step => CreateAsync(step, mayCrowd: true)),
+        new("standby create", 5, step => CreateAsync(step, maySpoil: true)),
         new("standby set", 1, Where(SiteRole.Standby, step => step.CallAsync(
             StandbyApi.SetStandby.For(step.Name),
             new() { EverySeconds = step.Random.Next(2, 20), Access = step.Random.OneIn(3) ? "{ }" : null }))),
@@ -31,7 +31,7 @@ internal static class StandbyVerbs
         }
 
         Step there = StepIn(step.Cluster.Other, step);
-        await CreateAsync(there, mayCrowd: false);
+        await CreateAsync(there, maySpoil: false);
         bool waits = !step.Random.OneIn(8);
         while (waits && there.State.Standbys[0] is { Point: null, Problem: null })
         {
@@ -62,16 +62,16 @@ internal static class StandbyVerbs
         return work(new Step(cluster, step.Random.Next()) { Volume = volume });
     };
 
-    private static async Task CreateAsync(Step step, bool mayCrowd)
+    private static async Task CreateAsync(Step step, bool maySpoil)
     {
         string[] sources = [.. step.Cluster.Other.State.Volumes.Where(one => one.Role != SiteRole.Standby)
             .Select(one => one.Name).OrderBy(_ => step.Random.Next()).Take(step.Random.Next(1, 3))];
         string suffix = step.Random.OneIn(8) ? "-too" : "";
         string[] names = [.. sources.Select(source => source + suffix)];
         await SnapshotVerbs.DetachAsync(step, names);
-        if (mayCrowd)
+        if (maySpoil)
         {
-            DataFaults.MayCrowd(step);
+            DataFaults.MaySpoil(step);
         }
 
         _ = await step.CallAsync(StandbyApi.CreateStandby, new()
