@@ -7,8 +7,8 @@ namespace Ublk.Node.Volumes;
 /// <content>Requests for volumes that this node shares with another.</content>
 internal sealed partial class NodeVolumes
 {
-    // A standby may not have noticed yet that an earlier sharing has ended without it.
-    private async Task AwaitEarlierSharingAsync(string volume, CancellationToken cancellationToken)
+    // This node may not have noticed yet that its attachment was taken over, or its sharing has ended.
+    private async Task AwaitOutdatedAsync(string volume, CancellationToken cancellationToken)
     {
         ClusterState state = await host.Metadata.ReadAsync(cancellationToken);
         if (Find(volume) is { } earlier && state.Volume(volume)?.AttachmentOn(host.Node.Value) is null)

@@ -114,9 +114,9 @@ internal sealed partial class NodeVolumes(VolumeServices host)
         PeerAttachRequest request, CancellationToken cancellationToken) =>
         _changes.RunAsync(async () =>
         {
-            if (request.IsShare)
+            if (request.IsShare || Find(request.Volume) is { Loss: null })
             {
-                await AwaitEarlierSharingAsync(request.Volume, cancellationToken);
+                await AwaitOutdatedAsync(request.Volume, cancellationToken);
             }
 
             if (Find(request.Volume) is { Loss: not null } lost)

@@ -24,8 +24,8 @@ internal sealed class CopyCheck(World world) : Check
         // The replica was out of order when an operator, or the end of the time 'rebuild', gave it up.
         if (command is BeginJob begin)
         {
-            _writtenOff.UnionWith(ReplicasIn(cluster).Where(replica => !IsSound(replica) &&
-                begin.Job.Steps.Any(step => step.Leaving?.Incarnation == replica.Incarnation)));
+            _writtenOff.UnionWith(ReplicasIn(cluster).Where(replica => begin.Job.Steps.Any(step =>
+                step.Leaving?.Incarnation == replica.Incarnation && step.IsLeavingLost)));
         }
 
         if (command is not Configure { Volume: var name })
@@ -35,7 +35,11 @@ internal sealed class CopyCheck(World world) : Check
 
         (VolumeRecord old, VolumeRecord now) = (before.Volume(name)!, cluster.State.Volume(name)!);
         ModelReplica[] had = GroupOf(cluster, old), has = GroupOf(cluster, now);
-        ModelReplica[] gone = [.. had.Except(has).Where(IsWorthKeeping)];
+
+        // A move may not count on the absence of its source. The jobs beside release 0.1 are not seen here.
+        bool isMove = has.Except(had).Any() && before.Jobs.Count > 0;
+        ModelReplica[] gone = [.. had.Except(has).Where(
+            one => IsSound(one) || (isMove && !_writtenOff.Contains(one) && !one.Disk.IsLost))];
         int needed = Math.Min(now.WholeGroup.Replicas.Count, gone.Length + had.Intersect(has).Count(IsSound));
         if (gone.Length > 0 && has.Count(MaySeemSound) < needed)
         {
@@ -85,9 +89,4 @@ internal sealed class CopyCheck(World world) : Check
         Enumerable.Range(0, Block.Most).Any(block => replica.Blocks[block] is { IsRotten: false } &&
             others.All(one => one.Blocks[block] is { IsRotten: true }) &&
             others.Any(one => one.Blocks[block]!.IsFound));
-
-    // One that is away for a moment counts too.
-    private bool IsWorthKeeping(ModelReplica replica) => !_writtenOff.Contains(replica) &&
-        !replica.Disk.IsLost && HasAll(replica) &&
-        world.NowMs - _soundAtMs.GetValueOrDefault(replica) < Cluster.RebuildMs - NoticeMs;
 }

@@ -16,7 +16,7 @@ internal static class VolumeVerbs
         new("share", 1, ShareAsync),
     ];
 
-    public static Verb[] Replicas { get; } =
+    public static Verb[] Moves { get; } =
     [
         new("add-replica", 2, step =>
             AddReplicaAsync(step, new(step.Random.OneIn(3) ? step.Node.Name : null))),
@@ -25,6 +25,11 @@ internal static class VolumeVerbs
             step, step.Random.Pick(step.Volume.Replicas).Id, step.Random.OneIn(3) ? step.Node.Name : null)),
         new("set replicas", 3, SetReplicasAsync),
         new("set class", 2, step => SetAsync(step, new() { Class = step.Random.Pick(["fast", "fast", ""]) })),
+    ];
+
+    public static Verb[] Replicas { get; } =
+    [
+        .. Moves,
         new("set local", 1, step => SetAsync(step, new() { Local = LocalPolicy.Follow })),
         new("set quorum", 1, step => SetAsync(
             step, new() { WriteQuorum = step.Random.Next(step.Volume.Replicas.Count) + 1 })),
@@ -73,6 +78,14 @@ internal static class VolumeVerbs
             VolumeApi.CreateVolume, request,
             state => state.Volume(request.Name) is { Standing: VolumeStanding.Ready });
         step.Volume = step.States.Select(state => state.Volume(request.Name)).Last(one => one is not null)!;
+    }
+
+    public static async Task FindDamageAsync(Step step)
+    {
+        _ = step.Prefer(one => one is { HasChecksums: false, Replicas.Count: 2 });
+        await Fault.Mostly("rot")[0].RunAsync(step.Cluster.DiskOf(step.Random.Pick(step.Volume.Replicas)), 0);
+        await SetAsync(step, new() { ScrubSeconds = 10 });
+        await step.World.Time.DelayAsync(step.Random.Next(15_000));
     }
 
     public static Task AttachAsync(Step step, string volume, bool takesOver) => step.ChangeAsync(

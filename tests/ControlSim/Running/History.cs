@@ -35,7 +35,7 @@ internal sealed class History(World world, Profile profile)
             [.. SomeOf(profile.Verbs, 2, 10).SelectMany(one => Enumerable.Repeat(one, one.Weight))];
         Fault[] faults = SomeOf([.. Fault.All, .. profile.Faults], 1, 4);
         int calm = _random.Pick([1, 2, 2, 4]);
-        for (int left = _random.Next(4, 13); left > 0; left--)
+        for (int left = profile.IsStormy ? 3 : _random.Next(4, 13); left > 0; left--)
         {
             Cluster cluster = _random.Pick(world.Clusters);
             (Verb verb, int seed) = (_random.Pick(verbs), _random.Next());
@@ -45,7 +45,8 @@ internal sealed class History(World world, Profile profile)
                 world.Watch(_commands[^1].Work);
             }
 
-            if (_random.OneIn(calm))
+            int usual = _random.OneIn(calm) ? 1 : 0;
+            for (int strikes = profile.IsStormy ? 2 : usual; strikes > 0; strikes--)
             {
                 world.Watch(StrikeAsync(_random.Pick(faults), _random.Pick(world.Clusters)));
             }

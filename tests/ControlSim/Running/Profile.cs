@@ -10,6 +10,11 @@ internal sealed record Profile(string Name, Verb[] Verbs)
         {
             OlderLevels = [0, ClusterRules.WitnessLevel],
         },
+        new("moves", VolumeVerbs.Moves) { Faults = Fault.Mostly("kill", "pull disk"), IsStormy = true },
+        new("damage", [.. VolumeVerbs.Replicas, .. VolumeVerbs.Attachments, .. NodeVerbs.All])
+        {
+            PrepareAsync = VolumeVerbs.FindDamageAsync, Faults = Fault.Mostly("rot"),
+        },
         new("volumes",
             [.. VolumeVerbs.Volumes, .. VolumeVerbs.Replicas, .. VolumeVerbs.Attachments, .. NodeVerbs.All]),
         new("snapshots", [.. SnapshotVerbs.All, .. SnapshotVerbs.All, .. VolumeVerbs.Attachments])
@@ -33,6 +38,9 @@ internal sealed record Profile(string Name, Verb[] Verbs)
     ];
 
     public int Clusters { get; init; } = 1;
+
+    /// <summary>Whether two faults follow each command.</summary>
+    public bool IsStormy { get; init; }
 
     /// <summary>In some histories, one node announces one of these.</summary>
     public int[] OlderLevels { get; init; } = [ClusterRules.StandbyLevel];

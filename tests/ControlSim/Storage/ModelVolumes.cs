@@ -87,6 +87,8 @@ internal sealed class ModelVolumes(Daemon daemon)
 
     private async Task<AttachmentReport> AttachAsync(PeerAttachRequest request, CancellationToken ended)
     {
+        ClusterState state = await daemon.Log.ReadAsync(ended);
+        Follow();
         if (Find(request.Volume) is { } there)
         {
             if (request.TakesOver && there.Volume is { Sharing.Standby.Node: var standby } shared)
@@ -101,7 +103,7 @@ internal sealed class ModelVolumes(Daemon daemon)
         }
 
         VolumeRecord volume = AttachmentRules.Check(
-            await daemon.Log.ReadAsync(ended), request.IsShare ? request with { TakesOver = true } : request,
+            state, request.IsShare ? request with { TakesOver = true } : request,
             new NodeId(Node), daemon.Nonce);
         var record = new AttachmentRecord
         {
