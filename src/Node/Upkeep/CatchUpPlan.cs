@@ -37,8 +37,7 @@ internal static class CatchUpPlan
                 ? "the volume's next writer will finish the resync" : "nothing is left to do");
         }
 
-        ReplicaRecord[] late = [.. lag.Usable.Where(replica => volume.IsExcluded(replica.Id) ||
-            goal.Observed.PlaceOf(volume, replica)?.Stage != ReplicaStage.InSync)];
+        ReplicaRecord[] late = [.. lag.Usable.Where(replica => IsLate(goal, replica))];
         goal.TakeSlots(goal.Writer?.Stage == PrimaryStage.Serving ? late : lag.Lagging, attachment.Node);
         if (goal.NeedWriter() is { } unserved)
         {
@@ -61,6 +60,9 @@ internal static class CatchUpPlan
         return new Progress(left == 0 ? "waiting until its replicas are in sync"
             : $"resyncing: {Sizes.Format(left * StoreFormat.RegionBytes)} left");
     }
+
+    public static bool IsLate(Goal goal, ReplicaRecord replica) => goal.Volume.IsExcluded(replica.Id) ||
+        goal.Observed.PlaceOf(goal.Volume, replica)?.Stage != ReplicaStage.InSync;
 
     public static Decision? Reserve(Goal goal, ReplicaRecord[] lagging)
     {

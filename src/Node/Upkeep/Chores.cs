@@ -193,10 +193,14 @@ internal sealed class Chores(ControlOptions options)
         }
 
         // A volume that has just changed is left alone: it may be on its way to another node.
-        if (isFree && lag is { CanCatchUp: true } && unchangedMs >= Goal.GoneMs)
+        // But the rounds of a standby change it all the time, and their writers end too soon.
+        ReplicaRecord[] late = volume.Attachment is { IsTemporary: false } ? []
+            : [.. observed.LagOf(volume).Lagging.Where(one => CatchUpPlan.IsLate(goal, one))];
+        bool isOverdue = goal.HasHeld("late", late.Length > 0, 2 * Goal.GoneMs);
+        if (isFree && (isOverdue || (lag is { CanCatchUp: true } && unchangedMs >= Goal.GoneMs)))
         {
             JobRecord job = JobRecord.CatchUp(volume);
-            yield return _backoff.PauseOf(job, _facts.NowMs) ?? CatchUpPlan.Reserve(goal, lag.Lagging) ??
+            yield return _backoff.PauseOf(job, _facts.NowMs) ?? CatchUpPlan.Reserve(goal, late) ??
                 Begin(goal, job);
         }
 

@@ -164,9 +164,12 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
                 "", volume.Name, $"job {one.Job.Id} ({one.Job.Title}): {one.Memory.Last!.Text}")));
     }
 
+    private static End Deleted(JobStep step) =>
+        new("the volume was deleted meanwhile", step.Kind == JobStepKind.Restore ? ExitCode.NotFound : 0);
+
     private Decision DecideStep(Goal goal, DueStep due) => goal.Volume.Standing switch
     {
-        VolumeStanding.Deleting => new End("the volume was deleted meanwhile"),
+        VolumeStanding.Deleting => Deleted(due.Step),
         VolumeStanding.Creating =>
             new Wait(ClusterRules.NotReady(goal.Volume), Goal.ShortLimitMs, ExitCode.Busy),
         _ when due.Job.IsCancelled => new End(JobRecord.Cancelled, ExitCode.Failure),
@@ -234,7 +237,7 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
         if (chores is null && memory is { Outcome: null, IsActing: false })
         {
             Decision decision = first.Step.Kind == JobStepKind.RemoveNode && !job.IsCancelled
-                ? NodePlans.Remove(state, first) : new End("the volume was deleted meanwhile");
+                ? NodePlans.Remove(state, first) : Deleted(first.Step);
             memory.Outcome = decision as End;
             Adopt(decision, memory, job.Id, round, plan);
         }

@@ -29,8 +29,9 @@ internal sealed class SnapshotCheck(World world) : Check
     /// <summary>Takes note of what a command has told its operator.</summary>
     public void Confirm(Step step, SnapshotView view)
     {
-        (SnapshotKey key, Known known) = _known.Last(one => one.Value.Record is var record &&
-            (record.Name, record.Mark, record.TakenAt) == (view.Name, view.Mark, view.TakenAt));
+        (SnapshotKey key, Known known) = _known.Where(one => one.Value.Record is var record &&
+            (record.Name, record.Mark, record.TakenAt) == (view.Name, view.Mark, view.TakenAt))
+            .MaxBy(one => (one.Value.IsConfirmed, one.Value.CopiesMade));
         known.IsConfirmed = true;
         if (view.State == SnapshotState.Safe && known.CopiesMade < NeededBy(key, step.States))
         {

@@ -78,11 +78,14 @@ internal sealed class StandbyCheck(World world) : Check
         select new Failure(
             standby.IsSwitching ? "switch never ends" : "standby never follows", $"{standby.Problem}");
 
+    // A round waits until a write quorum keeps the last point, even if the volume can do with fewer.
     private static bool CanFollow(Cluster cluster, StandbyMember member) =>
         cluster.Other.State.VolumeWithId(member.Source)
             is { Standing: VolumeStanding.Ready, Unavailability: null } source &&
         (source.Successor ?? member.Volume) == member.Volume && cluster.SnapshotRoom.Bytes is null &&
-        IsSound(cluster.Other, source) && IsSound(cluster, cluster.State.VolumeWithId(member.Volume)!);
+        IsSound(cluster.Other, source) && cluster.State.VolumeWithId(member.Volume) is { } own &&
+        IsSound(cluster, own) &&
+        CopyCheck.GroupOf(cluster, own).Count(one => !one.Disk.IsLost) >= own.WholeGroup.WriteQuorum;
 
     // Rot needs a scrub, and perhaps an operator's choice.
     private static bool IsSound(Cluster cluster, VolumeRecord volume) =>

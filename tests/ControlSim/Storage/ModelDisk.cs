@@ -29,6 +29,9 @@ internal sealed class ModelDisk(Host host, string name)
     /// <summary>How long a node takes to call a hung disk failing.</summary>
     public const int HangMs = 10_000;
 
+    // Every report counts the blocks, so this is not made anew each time.
+    private static readonly HashSet<Block?> s_counted = [];
+
     public Host Host => host;
 
     public string Name => name;
@@ -62,8 +65,17 @@ internal sealed class ModelDisk(Host host, string name)
 
     public long FreeBytes => Math.Max(0, TotalBytes - ForeignBytes - UsedBytes);
 
-    public long UsedBytes => host.Cluster.FirstCut.Task.IsCompleted
-        ? Block.Bytes * Blocks.Distinct().Count() : Replicas.Sum(replica => replica.AllocatedBytes);
+    public long UsedBytes
+    {
+        get
+        {
+            s_counted.Clear();
+            Replicas.ForEach(replica => Array.ForEach(replica.Blocks, block => s_counted.Add(block)));
+            Images.ForEach(image => Array.ForEach(image.Blocks, block => s_counted.Add(block)));
+            _ = s_counted.Remove(null);
+            return Block.Bytes * s_counted.Count;
+        }
+    }
 
     private IEnumerable<Block> Blocks =>
         Replicas.SelectMany(one => one.Blocks).Concat(Images.SelectMany(one => one.Blocks)).OfType<Block>();
