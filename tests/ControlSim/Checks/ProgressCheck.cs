@@ -38,6 +38,13 @@ internal sealed class ProgressCheck : Check
             }
         }
 
+        NodeRecord[] there = [.. step.State.Nodes.Where(
+            node => node is { IsMember: true, IsWitness: false } && !step.Cluster.HostOf(node.Id).IsLost)];
+        if (there is [var first, ..] && !there.Any(node => node.TakesData))
+        {
+            step.World.Watch(step.TryAsync(_ => step.CallAsync(NodeApi.UncordonNode.For(first.Name))));
+        }
+
         return Task.WhenAll(step.State.Nodes.Where(node => node.IsMember && node.Maintenance is not null &&
                 step.Cluster.HostOf(node.Id) is { IsUp: true } or { IsLost: true })
             .Select(node => step.CallAsync(NodeApi.EndMaintenance.For(node.Name))));

@@ -20,7 +20,8 @@ internal static class VolumeVerbs
     [
         new("add-replica", 2, step =>
             AddReplicaAsync(step, new(step.Random.OneIn(3) ? step.Node.Name : null))),
-        new("remove-replica", 2, step => RemoveReplicaAsync(step, step.Random.Pick(step.Volume.Replicas).Id)),
+        new("remove-replica", 2, step => RemoveReplicaAsync(
+            step, step.Random.Pick(step.Volume.Replicas).Id, quorum: step.Random.Next(2))),
         new("replace-replica", 4, step => ReplaceReplicaAsync(
             step, step.Random.Pick(step.Volume.Replicas).Id, step.Random.OneIn(3) ? step.Node.Name : null)),
         new("set replicas", 3, SetReplicasAsync),
@@ -108,11 +109,11 @@ internal static class VolumeVerbs
                 (begun.Contains(one.Incarnation) || !step.Volume.WholeGroup.Replicas.Contains(one.Id))));
     }
 
-    public static Task RemoveReplicaAsync(Step step, uint replica)
+    public static Task RemoveReplicaAsync(Step step, uint replica, int quorum = 0)
     {
         step.World.Check<NumberCheck>().AllowOneFewer(step);
         return step.ChangeAsync(
-            VolumeApi.RemoveReplica.For(step.Name, replica), new(), now => !now.IsWanted(replica));
+            VolumeApi.RemoveReplica.For(step.Name, replica), new(null, quorum), now => !now.IsWanted(replica));
     }
 
     public static Task ReplaceReplicaAsync(Step step, uint replica, string? node) => step.ChangeAsync(

@@ -35,7 +35,7 @@ internal sealed class History(World world, Profile profile)
             [.. SomeOf(profile.Verbs, 2, 10).SelectMany(one => Enumerable.Repeat(one, one.Weight))];
         Fault[] faults = SomeOf([.. Fault.All, .. profile.Faults], 1, 4);
         int calm = _random.Pick([1, 2, 2, 4]);
-        for (int left = profile.IsStormy ? 3 : _random.Next(4, 13); left > 0; left--)
+        for (int left = profile.IsStormy ? 4 : _random.Next(4, 13); left > 0; left--)
         {
             Cluster cluster = _random.Pick(world.Clusters);
             (Verb verb, int seed) = (_random.Pick(verbs), _random.Next());
@@ -46,7 +46,7 @@ internal sealed class History(World world, Profile profile)
             }
 
             int usual = _random.OneIn(calm) ? 1 : 0;
-            for (int strikes = profile.IsStormy ? 2 : usual; strikes > 0; strikes--)
+            for (int strikes = profile.IsStormy ? 2 * usual : usual; strikes > 0; strikes--)
             {
                 world.Watch(StrikeAsync(_random.Pick(faults), _random.Pick(world.Clusters)));
             }
@@ -125,7 +125,8 @@ internal sealed class History(World world, Profile profile)
         }
 
         await world.Time.DelayAsync(_random.Next(_random.Pick([3, 30, 1000])));
-        await fault.RunAsync(Fault.TargetIn(cluster), _random.Next(_random.Pick([1000, 8000, 8000, 30_000])));
+        int longestMs = profile.IsStormy ? 25_000 : _random.Pick([1000, 8000, 8000, 30_000]);
+        await fault.RunAsync(Fault.TargetIn(cluster), _random.Next(longestMs));
         world.Faults--;
     }
 
@@ -149,8 +150,8 @@ internal sealed class History(World world, Profile profile)
         {
             if (waitedMs > SettleMs && Unsettled() is { } left)
             {
-                await ForAllAsync((check, step) =>
-                    check is HealthCheck ? check.FinishAsync(step) : Task.CompletedTask);
+                await Task.WhenAll(
+                    world.Clusters.Select(StepIn).Select(world.Check<HealthCheck>().FinishAsync));
                 world.Fail(left.Check, left.Text);
             }
 

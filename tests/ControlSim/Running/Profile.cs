@@ -39,7 +39,7 @@ internal sealed record Profile(string Name, Verb[] Verbs)
 
     public int Clusters { get; init; } = 1;
 
-    /// <summary>Whether two faults follow each command.</summary>
+    /// <summary>Whether it has few commands, and long faults that come in pairs.</summary>
     public bool IsStormy { get; init; }
 
     /// <summary>In some histories, one node announces one of these.</summary>
