@@ -165,8 +165,8 @@ internal sealed class StandbyRound(StandbyRecord standby, IStandbySites sites)
     private async Task KeepPointAsync()
     {
         await ExpireAsync();
-        if (Current(out _) is { IsReceiving: false, Point.Name: var name } &&
-            Array.FindAll(Volumes(), volume => volume.Snapshot(name) is null) is [_, ..] bare)
+        if (Current(out ClusterState state) is { IsReceiving: false, Point.Name: var name } &&
+            Array.FindAll(Volumes(), one => one.Snapshot(name)?.IsSafe(state, one) != true) is [_, ..] bare)
         {
             await sites.TakePointAsync(bare, name);
             await ExpireAsync();

@@ -158,7 +158,8 @@ internal sealed class SnapshotPlanner(
 
         // An attach without a quorum would hold up the node's other attaches for half a minute.
         GroupRecord group = volume.Configuration.Group;
-        if (writer is null && look.OpenIn(volume, group) < group.WriteQuorum)
+        if (writer is null && look.OpenIn(volume, group) < group.WriteQuorum &&
+            !look.LagOf(volume).MayAttach)
         {
             throw Refusal(
                 volume, "too few replicas are reachable", $"see 'qublk volume explain {volume.Name}'");

@@ -35,6 +35,9 @@ internal sealed class StandbySites(
 
     public async Task TakePointAsync(IReadOnlyList<VolumeRecord> volumes, string name)
     {
+        await Task.WhenAll(volumes.SelectMany(
+            volume => volume.Snapshots.Where(one => one.Name == name && one.IsPoint()),
+            ForgetIfUnreadableAsync));
         for (long start = time.GetTimestamp();
             volumes.Where(one => State.VolumeWithId(one.Id)?.Snapshot(name) is null).ToArray()
                 is [_, ..] bare;)
@@ -133,6 +136,22 @@ internal sealed class StandbySites(
     public Task ReleaseAsync() => _writers.DisposeAsync();
 
     public void Dispose() => _source.Dispose();
+
+    // Nobody can copy such a point, so no round would begin. Between rounds it can simply be taken again.
+    private async Task ForgetIfUnreadableAsync(VolumeRecord volume, SnapshotRecord point)
+    {
+        try
+        {
+            var request = new ReadingRequest { Volume = volume.Name, Snapshot = point.Name };
+            await snapshots.CloseReadingAsync((await snapshots.OpenReadingAsync(request, ended)).Id, ended);
+        }
+        catch (CommandException) when (State.StandbyOf(volume.Id) is { IsReceiving: false })
+        {
+            // A node that returns has its copy recorded again.
+            _ = await Task.WhenAll(
+                point.Copies.Select(at => ExecuteAsync(new ReportCopies(volume.Id, at, [], [point.Id]))));
+        }
+    }
 
     // Only the point is whole in a round. No node drops its copy by itself, as all disks may fill at once.
     private async Task RequireRoomAsync()

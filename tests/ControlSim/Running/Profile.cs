@@ -19,23 +19,27 @@ internal sealed record Profile(string Name, Verb[] Verbs)
             [.. VolumeVerbs.Volumes, .. VolumeVerbs.Replicas, .. VolumeVerbs.Attachments, .. NodeVerbs.All]),
         new("snapshots", [.. SnapshotVerbs.All, .. SnapshotVerbs.All, .. VolumeVerbs.Attachments])
         {
-            PrepareAsync = SnapshotVerbs.PrepareAsync, Faults = DataFaults.All,
+            PrepareAsync = SnapshotVerbs.PrepareAsync, Faults = DataFaults.All, Subject = "Snapshots",
         },
         new("copies",
             [.. SnapshotVerbs.All, .. VolumeVerbs.Volumes, .. VolumeVerbs.Replicas, .. NodeVerbs.All])
         {
-            PrepareAsync = SnapshotVerbs.PrepareAsync, Faults = DataFaults.All,
+            PrepareAsync = SnapshotVerbs.PrepareAsync, Faults = DataFaults.All, Subject = "Snapshots",
         },
         new("schedules", [.. ScheduleVerbs.All, .. SnapshotVerbs.All])
         {
-            PrepareAsync = ScheduleVerbs.PrepareAsync, Faults = DataFaults.All,
+            PrepareAsync = ScheduleVerbs.PrepareAsync, Faults = DataFaults.All, Subject = "Snapshots",
         },
         new("standbys",
             [.. StandbyVerbs.All, .. StandbyVerbs.All, .. SnapshotVerbs.All, .. VolumeVerbs.Volumes])
         {
-            PrepareAsync = StandbyVerbs.PrepareAsync, Faults = DataFaults.All, Clusters = 2,
+            PrepareAsync = StandbyVerbs.PrepareAsync, Faults = DataFaults.All, Subject = "Standbys",
+            Clusters = 2,
         },
     ];
+
+    /// <summary>The mistakes in the edits of this name are searched for in its histories.</summary>
+    public string Subject { get; init; } = "Replicas";
 
     public int Clusters { get; init; } = 1;
 

@@ -71,7 +71,7 @@ internal sealed class Program(string[] args)
         bool areAllFound = true;
         foreach (string mistake in mistakes.Split(','))
         {
-            areAllFound &= await SearchAsync(mistake);
+            areAllFound &= await SearchAsync(subject: mistake.Split(':')[0], mistake.Split(':')[1]);
         }
 
         return areAllFound;
@@ -87,10 +87,11 @@ internal sealed class Program(string[] args)
     }
 
     // A history counts only if it passes without the mistake.
-    private async Task<bool> SearchAsync(string mistake)
+    private async Task<bool> SearchAsync(string subject, string mistake)
     {
         double began = UsedSeconds;
-        foreach (int seed in Seeds(Number("--seconds") ?? 60))
+        foreach (int seed in
+            Seeds(Number("--seconds") ?? 60).Where(seed => History.ProfileOf(seed).Subject == subject))
         {
             AppContext.SetData("mistake", mistake);
             Failure? failure = (await History.RunAsync(seed, Print)).Failure;

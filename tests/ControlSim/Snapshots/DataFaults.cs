@@ -36,13 +36,13 @@ internal static class DataFaults
     /// <summary>Sometimes spoils what a command is about to write.</summary>
     public static void MaySpoil(Step step)
     {
-        switch (step.Random.Next(16))
+        switch (step.Random.Next(8))
         {
-            case < 3:
+            case 0 or 1:
                 var crowding = new Fault("crowd all disks", _ => Crowd(step.Cluster, leastBlocks: 1));
                 step.World.Watch(StrikeAsync(step, crowding, step.Cluster.Hosts[0].Disks[0]));
                 break;
-            case < 5:
+            case 2:
                 step.World.Watch(StrandAsync(step));
                 break;
         }
@@ -82,7 +82,7 @@ internal static class DataFaults
     private static async Task StrikeAsync(Step step, Fault fault, ModelDisk disk)
     {
         step.World.Faults++;
-        await fault.RunAsync(disk, step.Random.Next(2000, 10_000));
+        await fault.RunAsync(disk, step.Random.Next(4000, 12_000));
         step.World.Faults--;
     }
 
@@ -91,7 +91,7 @@ internal static class DataFaults
     {
         Random random = cluster.World.Random;
         long freeBytes =
-            ReserveBytes + (random.OneIn(3) ? MarginBytes : 0) + (random.Next(leastBlocks, 4) * Block.Bytes);
+            ReserveBytes + (random.OneIn(3) ? MarginBytes : 0) + (random.Next(leastBlocks, 3) * Block.Bytes);
         List<ModelDisk> disks = [.. cluster.Hosts.SelectMany(host => host.Disks)];
         disks.ForEach(disk => disk.ForeignBytes = ModelDisk.TotalBytes - disk.UsedBytes - freeBytes);
         return () => disks.ForEach(disk => disk.ForeignBytes = 0);

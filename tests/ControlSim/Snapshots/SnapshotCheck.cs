@@ -133,7 +133,7 @@ internal sealed class SnapshotCheck(World world) : Check
             case ReportCopies report when report.Gone
                 .SelectMany(id => cluster.CopiesOf(new(report.Owner, id)))
                 .FirstOrDefault(one => one.Replica.Name.Replica == report.Place.Replica && one.Disk.IsPulled)
-                is { } copy:
+                is { } copy && !_known[copy.Kept!.Key].Record.IsPoint():
                 world.Fail("copy forgotten", $"{copy} is reported as gone");
                 break;
         }

@@ -46,6 +46,10 @@ internal sealed class StandbyCheck(World world) : Check
             case BeginRound begin when Former(begin.Standby) is { IsReceiving: false } standby:
                 RequireKept(standby.VolumesIn(cluster.State).Where(one => one.Common is not null));
                 break;
+            case ChangeStandby { Problem: { } problem }
+                when problem.Contains("made writable again") && _demotedAtMs.Count == 0:
+                world.Fail("never demoted", problem);
+                break;
             case EndRound end:
                 OnFault(cluster);
                 _receivedAtMs[Former(end.Standby).Members[0].Volume] = world.NowMs;

@@ -11,6 +11,7 @@ internal static class StandbyVerbs
             new() { EverySeconds = step.Random.Next(2, 20), Access = step.Random.OneIn(3) ? "{ }" : null }))),
         new("standby promote", 4, Where(SiteRole.Standby, SwitchAsync)),
         new("standby promote --force", 2, Where(SiteRole.Standby, ForceAsync)),
+        new("promote during a round", 2, Where(SiteRole.Standby, ForceInRoundAsync)),
         new("standby delete", 1, Where(SiteRole.Standby, step => step.AchieveAsync(
             StandbyApi.DeleteStandby.For(step.Name), Nothing.Value,
             state => state.Volume(step.Name) is null))),
@@ -38,18 +39,25 @@ internal static class StandbyVerbs
             await step.World.Time.DelayAsync(200);
         }
 
-        if (step.Random.OneIn(3))
+        if (!step.Random.OneIn(3))
         {
-            await Where(SiteRole.Standby, step.Random.OneIn(2) ? SwitchAsync : ForceAsync)(there);
-            await SnapshotVerbs.WriteAsync(StepIn(there.Cluster, step));
-            if (step.Random.OneIn(3))
-            {
-                _ = await there.CallAsync(
-                    VolumeApi.CreateVolume, new() { Name = "log", SizeBytes = 4 * Block.Bytes });
-            }
+            await SnapshotVerbs.WriteAsync(StepIn(step.Cluster, step));
+            return;
         }
 
-        await SnapshotVerbs.WriteAsync(StepIn(step.Cluster, step));
+        await Where(SiteRole.Standby, step.Random.OneIn(2) ? SwitchAsync : ForceAsync)(there);
+        _ = await Task.WhenAll(
+            step.World.Clusters.Select(cluster => StepIn(cluster, step).TryAsync(SnapshotVerbs.WriteAsync)));
+        if (step.Random.OneIn(3))
+        {
+            var added = new VolumeRequest { Name = "log", SizeBytes = 4 * Block.Bytes };
+            _ = await there.CallAsync(VolumeApi.CreateVolume, added);
+        }
+
+        if (!step.Random.OneIn(4))
+        {
+            await CreateAsync(step, maySpoil: true);
+        }
     }
 
     private static Step StepIn(Cluster cluster, Step step) => new(cluster, step.Random.Next());
@@ -65,7 +73,7 @@ internal static class StandbyVerbs
     private static async Task CreateAsync(Step step, bool maySpoil)
     {
         string[] sources = [.. step.Cluster.Other.State.Volumes.Where(one => one.Role != SiteRole.Standby)
-            .Select(one => one.Name).OrderBy(_ => step.Random.Next()).Take(step.Random.Next(1, 3))];
+            .Select(one => one.Name).OrderBy(_ => step.Random.Next()).Take(step.Random.OneIn(3) ? 1 : 2)];
         string suffix = step.Random.OneIn(8) ? "-too" : "";
         string[] names = [.. sources.Select(source => source + suffix)];
         await SnapshotVerbs.DetachAsync(step, names);
@@ -89,6 +97,15 @@ internal static class StandbyVerbs
             StepIn(step.Cluster.Other, step), standby.Members.Select(one => one.SourceName));
         _ = await step.CallAsync(StandbyApi.PromoteStandby.For(step.Name), new());
         step.World.Check<StandbyCheck>().RequireNothingLost(step);
+    }
+
+    private static async Task ForceInRoundAsync(Step step)
+    {
+        _ = await StepIn(step.Cluster.Other, step).TryAsync(SnapshotVerbs.WriteAsync);
+        _ = await Task.WhenAny(
+            step.World.Check<ContentsCheck>().OwnWrite.Next, step.World.Time.DelayAsync(10_000));
+        await step.World.Time.DelayAsync(step.Random.Next(200));
+        await ForceAsync(step);
     }
 
     private static async Task ForceAsync(Step step)
