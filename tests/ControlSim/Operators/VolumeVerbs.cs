@@ -113,7 +113,8 @@ internal static class VolumeVerbs
     {
         step.World.Check<NumberCheck>().AllowOneFewer(step);
         return step.ChangeAsync(
-            VolumeApi.RemoveReplica.For(step.Name, replica), new(null, quorum), now => !now.IsWanted(replica));
+            VolumeApi.RemoveReplica.For(step.Name, replica), new(null, quorum),
+            now => !now.IsWanted(replica));
     }
 
     public static Task ReplaceReplicaAsync(Step step, uint replica, string? node) => step.ChangeAsync(

@@ -72,7 +72,8 @@ internal sealed class History(World world, Profile profile)
             var made = new Cluster(world, $"{(char)('a' + number)}", nodes, hasWitness: _random.OneIn(8));
             if (_random.OneIn(10))
             {
-                _random.Pick(made.Hosts).Level = Math.Max(made.State.Level, _random.Pick(profile.OlderLevels));
+                _random.Pick(made.Hosts).Level =
+                    Math.Max(made.State.Level, _random.Pick(profile.OlderLevels));
             }
 
             bool hasDisks = made.Hosts.TrueForAll(host => host.Level >= ClusterRules.PoliciesLevel);
