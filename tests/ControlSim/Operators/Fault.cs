@@ -41,9 +41,11 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
     /// <summary>Whether it can make a node act on old news.</summary>
     public bool Delays { get; init; }
 
+    public static Fault Named(string name) => All.Single(one => one.Name == name);
+
     /// <summary>For a profile in which some faults are to be more frequent than all others.</summary>
     public static Fault[] Mostly(params string[] names) =>
-        [.. names.SelectMany(name => Enumerable.Repeat(All.Single(one => one.Name == name), All.Length))];
+        [.. names.SelectMany(name => Enumerable.Repeat(Named(name), All.Length))];
 
     /// <summary>Mostly a disk that work depends on, or one of the leader or of a writer.</summary>
     public static ModelDisk TargetIn(Cluster cluster)

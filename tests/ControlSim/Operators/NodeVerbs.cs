@@ -1,8 +1,16 @@
+using Ublk.ControlPlane.Identity;
+
 namespace Ublk.ControlSim;
 
 /// <summary>The commands for nodes, disks and jobs.</summary>
 internal static class NodeVerbs
 {
+    private static readonly string s_token = new JoinToken
+    {
+        Cluster = new(1), Id = new('1', 16), Secret = new('1', 64), Authority = new('1', 64),
+        Addresses = ["a1.example:7450"],
+    }.ToString();
+
     public static Verb[] All { get; } =
     [
         new("cordon", 1, step => step.CallAsync(NodeApi.CordonNode.For(step.Node.Name))),
@@ -16,8 +24,7 @@ internal static class NodeVerbs
         new("clean", 1, step => step.CallAsync(NodeApi.CleanNode.For(step.Node.Name), new())),
         new("overcommit", 1, step => step.CallAsync(ClusterApi.ChangeCluster, new(step.Random.Next(1, 4)))),
         new("join", 1, step => JoinAsync(step, replaces: null)),
-        new("join --replaces", 2, step => JoinAsync(
-            step, step.Random.Pick(step.Cluster.Hosts.Where(host => host.IsLost && host.IsMember)).Name)),
+        new("join --replaces", 2, ReplaceAsync),
         new("disk add", 2, step => AddDiskAsync(step, step.Random.Pick(step.Daemon.Host.Disks))),
         new("disk drain", 3, DrainDiskAsync),
     ];
@@ -28,7 +35,17 @@ internal static class NodeVerbs
         host.Start();
         _ = await host.Daemon!.CallAsync(
             NodeApi.BeginNode,
-            new() { Name = host.Name, Address = host.Address, Token = "token", Replaces = replaces });
+            new() { Name = host.Name, Address = host.Address, Token = s_token, Replaces = replaces });
+    }
+
+    private static async Task ReplaceAsync(Step step)
+    {
+        Host host = step.Cluster.Hosts.Find(one => one.IsLost && one.IsMember) ??
+            step.Cluster.HostOf(step.Node.Id);
+        await Fault.Named("lose node").RunAsync(host.Disks[0], lastsMs: 0);
+        await step.World.Time.DelayAsync(step.Random.Next(15_000));
+        await JoinAsync(
+            step, step.Random.Pick(step.Cluster.Hosts.Where(one => one.IsLost && one.IsMember)).Name);
     }
 
     private static async Task DrainAsync(Step step)

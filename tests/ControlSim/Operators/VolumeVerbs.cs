@@ -84,7 +84,7 @@ internal static class VolumeVerbs
     public static async Task FindDamageAsync(Step step)
     {
         _ = step.Prefer(one => one is { HasChecksums: false, Replicas.Count: 2 });
-        await Fault.Mostly("rot")[0].RunAsync(step.Cluster.DiskOf(step.Random.Pick(step.Volume.Replicas)), 0);
+        await Fault.Named("rot").RunAsync(step.Cluster.DiskOf(step.Random.Pick(step.Volume.Replicas)), 0);
         await SetAsync(step, new() { ScrubSeconds = 10 });
         await step.World.Time.DelayAsync(step.Random.Next(15_000));
     }
@@ -130,9 +130,11 @@ internal static class VolumeVerbs
 
         await step.World.Time.DelayAsync(step.Random.Next(5 * step.World.CopyMs));
         ulong id = step.Random.Pick(step.State.Jobs.Where(job => job.IsRunning)).Id;
-        await step.AchieveAsync(
-            ClusterApi.CancelJob.For(id), Nothing.Value,
-            state => state.Jobs.Any(job => job.Id == id && !job.IsRunning));
+        _ = await step.CallAsync(ClusterApi.CancelJob.For(id));
+        if (step.State.Jobs.Any(job => job.Id == id && job.IsRunning))
+        {
+            step.World.Fail("not cancelled", $"job {id} still runs");
+        }
     }
 
     private static Task SetReplicasAsync(Step step) => SetAsync(step, new()

@@ -28,7 +28,7 @@ internal sealed class ModelWriter(ModelAttachment attachment, ulong epoch)
 
     public ConfigurationRecord InForce { get; private set; } = attachment.Volume.Configuration;
 
-    public bool IsSettled { get; private set; }
+    public bool IsSettled => Stage == PrimaryStage.Serving && HasQuorum(InForce, IsWhole);
 
     /// <summary>The replicas that it reached at its last look.</summary>
     public List<ModelReplica> Stream { get; private set; } = [];
@@ -42,7 +42,7 @@ internal sealed class ModelWriter(ModelAttachment attachment, ulong epoch)
     public bool CanServe()
     {
         Step();
-        return Stage == PrimaryStage.Serving && HasQuorum(InForce, IsWhole);
+        return IsSettled;
     }
 
     public void Step()
@@ -242,10 +242,9 @@ internal sealed class ModelWriter(ModelAttachment attachment, ulong epoch)
         if (Volume.Configuration.Number > InForce.Number && HasLease &&
             HasQuorum(Volume.Configuration, IsPresent))
         {
-            (InForce, IsSettled) = (Volume.Configuration, false);
+            InForce = Volume.Configuration;
         }
 
-        IsSettled |= HasQuorum(InForce, IsWhole);
         foreach (ModelReplica one in Stream)
         {
             (one.Position, one.Configuration, one.SizeBytes) = (Position, InForce.Number, InForce.SizeBytes);

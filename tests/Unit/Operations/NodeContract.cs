@@ -91,7 +91,7 @@ internal sealed class NodeContract(IClusterNode asker, TimeProvider time)
     private async Task LoseQuorumAsync()
     {
         await AskAsync(2, NodeRpcs.Report, null, ExitCode.TimedOut);
-        await ExpectAsync(3, "replica 3 lacks 0 in epoch 33; Serving 3 settled Closed InSync");
+        await ExpectAsync(3, "replica 3 lacks 0 in epoch 33; Serving 3 Closed InSync");
     }
 
     private PeerReplicaRequest Making(uint replica, bool isFirst) =>
