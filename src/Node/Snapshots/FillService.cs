@@ -125,8 +125,10 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         filling.Close();
 
         // A detached volume does not resync, so a replica that has fallen behind would stay so.
-        while ((await filling.Volume.ReportAsync()).Places.Any(
-            place => place.Stage == ReplicaStage.Resyncing))
+        // A resync that has lost all its sources never ends.
+        while ((await filling.Volume.ReportAsync()).Places is var places &&
+            places.Any(place => place.Stage == ReplicaStage.Resyncing) &&
+            places.Any(place => place.Stage == ReplicaStage.InSync))
         {
             await Task.Delay(s_lookPause, time, cancellationToken);
         }

@@ -9,7 +9,7 @@ internal static class DataFaults
 
     public static Fault[] All { get; } =
     [
-        new("crowd all disks", disk => Crowd(disk.Host.Cluster, leastBlocks: -3)),
+        new("crowd all disks", disk => Crowd(disk.Host.Cluster, leastBytes: -3 * Block.Bytes)),
         new("rot a snapshot", disk =>
         {
             if (disk.Images.SelectMany(one => one.Blocks).OfType<Block>().ToArray() is [_, ..] blocks)
@@ -39,7 +39,7 @@ internal static class DataFaults
         switch (step.Random.Next(8))
         {
             case 0 or 1:
-                var crowding = new Fault("crowd all disks", _ => Crowd(step.Cluster, leastBlocks: 1));
+                var crowding = new Fault("crowd all disks", _ => Crowd(step.Cluster, leastBytes: 1));
                 step.World.Watch(StrikeAsync(step, crowding, step.Cluster.Hosts[0].Disks[0]));
                 break;
             case 2:
@@ -87,11 +87,11 @@ internal static class DataFaults
     }
 
     // Equal disks fill together: to where snapshots are dropped, or to where the daemon's writes are refused.
-    private static Action Crowd(Cluster cluster, int leastBlocks)
+    private static Action Crowd(Cluster cluster, int leastBytes)
     {
         Random random = cluster.World.Random;
         long freeBytes =
-            ReserveBytes + (random.OneIn(3) ? MarginBytes : 0) + (random.Next(leastBlocks, 3) * Block.Bytes);
+            ReserveBytes + (random.OneIn(3) ? MarginBytes : 0) + random.Next(leastBytes, 2 * Block.Bytes);
         List<ModelDisk> disks = [.. cluster.Hosts.SelectMany(host => host.Disks)];
         disks.ForEach(disk => disk.ForeignBytes = ModelDisk.TotalBytes - disk.UsedBytes - freeBytes);
         return () => disks.ForEach(disk => disk.ForeignBytes = 0);

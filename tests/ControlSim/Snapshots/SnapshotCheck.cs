@@ -14,7 +14,7 @@ internal sealed class SnapshotCheck(World world) : Check
 
     private readonly Dictionary<SnapshotKey, Known> _known = [];
     private readonly HashSet<ModelDisk> _filledByOwnWrites = [];
-    private readonly Dictionary<ModelDisk, long> _thereAtMs = [];
+    private readonly Dictionary<ModelDisk, long> _thereAtMs = [], _awayAtMs = [];
 
     /// <summary>The names of the snapshots that an operator has tried to delete.</summary>
     public HashSet<string> Unwanted { get; } = new(StringComparer.Ordinal);
@@ -23,8 +23,6 @@ internal sealed class SnapshotCheck(World world) : Check
 
     public static bool IsReadable(ModelImage copy) => copy is { IsSound: true, Disk.IsLost: false } &&
         copy.Disk.Host.Cluster.State.Node(copy.Disk.Host.Id)?.Disk(copy.Disk.Name) is not null;
-
-    public bool IsCalmSince(long ms) => Math.Max(LastFaultMs, world.ConfusedUntilMs) < ms;
 
     /// <summary>Takes note of what a command has told its operator.</summary>
     public void Confirm(Step step, SnapshotView view)
@@ -46,6 +44,10 @@ internal sealed class SnapshotCheck(World world) : Check
         foreach (ModelDisk disk in cluster.Hosts.SelectMany(host => host.Disks).Where(one => !one.IsLost))
         {
             _thereAtMs[disk] = world.NowMs;
+            if (!disk.Works || !disk.Host.IsUp)
+            {
+                _awayAtMs[disk] = world.NowMs;
+            }
         }
     }
 
@@ -56,7 +58,6 @@ internal sealed class SnapshotCheck(World world) : Check
         _known[key].CopiesMade++;
     }
 
-    // Space that a fault takes after the writes were admitted is not their doing. An older node admits all.
     public override void OnWritten(ModelAttachment attachment)
     {
         foreach (ModelDisk disk in
@@ -67,8 +68,7 @@ internal sealed class SnapshotCheck(World world) : Check
             {
                 _ = _filledByOwnWrites.Remove(disk);
             }
-            else if (IsCalmSince(attachment.Served.SinceMs) &&
-                disk.Host.Level >= ClusterRules.SafeguardsLevel &&
+            else if (CouldBeAsked(disk, attachment.Served.SinceMs) &&
                 !store.Pressed.Contains(disk) && store.QuotaOf(disk).IsDiskFull)
             {
                 _ = _filledByOwnWrites.Add(disk);
@@ -186,6 +186,11 @@ internal sealed class SnapshotCheck(World world) : Check
             }
         }
     }
+
+    // Writes are admitted against the space that a node tells of. One of an older release does not.
+    private bool CouldBeAsked(ModelDisk disk, long sinceMs) =>
+        disk.Host.Level >= ClusterRules.SafeguardsLevel && disk.FilledAtMs < sinceMs &&
+        _awayAtMs.GetValueOrDefault(disk) < sinceMs && world.ConfusedUntilMs < sinceMs;
 
     private bool IsNews(long ms) => world.NowMs - ms < NoticeMs || world.NowMs < world.ConfusedUntilMs;
 

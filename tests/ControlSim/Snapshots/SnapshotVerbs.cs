@@ -154,7 +154,7 @@ internal static class SnapshotVerbs
                 }));
         }
         catch (CommandException refusal) when (refusal.Message.Contains("was attached after") &&
-            step.World.Check<SnapshotCheck>().IsCalmSince(1) &&
+            step.World.Check<SnapshotCheck>().LastFaultMs == 0 &&
             !Records().Any(one => VolumeVerbs.IsUsed(one) || !one.IsComplete))
         {
             step.World.Fail("reader taken for a user", refusal.Message);
@@ -191,12 +191,15 @@ internal static class SnapshotVerbs
             _ = await step.CallAsync(DataApi.BeginFill.For(volume.Name), new(volume.Id));
             _ = await step.CallAsync(
                 DataApi.FillBytes.For(volume.Name, volume.Id, 0), BlockBytes.Encode(blocks));
-            _ = await step.CallAsync(DataApi.EndFill.For(volume.Name, volume.Id));
+
+            // Its flush waits ten minutes for a quorum, which is longer than a history.
+            _ = await step.CallAsync(DataApi.EndFill.For(volume.Name, volume.Id))
+                .WaitAsync(TimeSpan.FromMinutes(1), step.World.Time);
         }
-        catch (CommandException)
+        catch (Exception failure) when (failure is CommandException or TimeoutException)
         {
             _ = await step.CallAsync(DataApi.AbandonFill.For(volume.Name, volume.Id));
-            throw;
+            throw new CommandException(ExitCode.Failure, failure.Message);
         }
     }
 }

@@ -49,10 +49,12 @@ internal sealed class ModelDisk(Host host, string name)
         get;
         set
         {
-            field = value;
+            (field, FilledAtMs) = (value, host.Cluster.World.NowMs);
             host.Daemon?.Store.Watch(this);
         }
     }
+
+    public long FilledAtMs { get; private set; }
 
     public bool IsPulled { get; set; }
 
