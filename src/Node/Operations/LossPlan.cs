@@ -149,6 +149,13 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
                 "later are lost";
         }
 
+        if (volume is { Role: not SiteRole.Standby, Common.OwnMark: var received } &&
+            statuses.All(status => status.Applied < SnapshotRules.Mark(received).Sequence))
+        {
+            loss += "; it was still a standby then, and may hold a part of a round, so check its contents " +
+                "or roll it back to one of its points";
+        }
+
         string text = $"the kept data of volume {volume.Name} was last written at " +
             $"{last?.ToString("u") ?? "an unknown time"}; {loss}" +
             (statuses.Any(status => status.IsVoided) ? "; so may unflushed writes before a power loss" : "") +

@@ -20,7 +20,7 @@ internal sealed class RollbackService(
     private async Task<JobView> RollBackAsync(RollbackRequest request, CancellationToken cancellationToken)
     {
         await _cluster.NeedLevelAsync(
-            _cluster.Metadata.State,
+            await _cluster.Metadata.ReadAsync(cancellationToken),
             request.IsFull == true ? ClusterRules.SafeguardsLevel : ClusterRules.SnapshotsLevel,
             cancellationToken);
         FoundSnapshot[] targets = await Task.WhenAll(request.Snapshots.Select(SnapshotRules.Snapshot).Select(
@@ -57,7 +57,7 @@ internal sealed class RollbackService(
         IReadOnlyList<SnapshotView> undo =
             request.SkipsUndo || whole.Length == 0 ? [] : await KeepPresentAsync(whole, cancellationToken);
         await BeginAsync(parts, undo);
-        return await operations.Jobs.BeginAsync(JobRecord.Restore([.. targets.Select(Asked)]), default);
+        return await BeginJobAsync(JobRecord.Restore([.. targets.Select(Asked)]));
 
         // The job is for this rollback, even if another has replaced it already.
         VolumeRecord Asked(FoundSnapshot target) => target.Volume with
@@ -66,6 +66,15 @@ internal sealed class RollbackService(
                 .Prepend(_cluster.Metadata.State.VolumeWithId(target.Volume.Id)?.Restore)
                 .First(restore => restore?.Source == target.Key),
         };
+    }
+
+    // With the same title, it would join the job of an earlier rollback, which may be about to end.
+    private Task<JobView> BeginJobAsync(JobRecord job)
+    {
+        JobRecord? earlier = operations.Jobs.All.LastOrDefault(other => other.Steps.Any(step => job.Steps.Any(
+            own => own.Restore!.Source == step.Restore?.Source && own.Restore.Id != step.Restore.Id)));
+        return operations.Jobs.BeginAsync(
+            earlier is null ? job : job with { Title = $"{job.Title}, after job {earlier.Id}" }, default);
     }
 
     private async Task BeginAsync(Rollback[] parts, IReadOnlyList<SnapshotView> undo)

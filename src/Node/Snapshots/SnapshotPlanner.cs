@@ -131,7 +131,9 @@ internal sealed class SnapshotPlanner(
 
     private string NameAmong(SnapshotInventory inventory)
     {
+        // A node goes on listing the copy of a point that was given up with its dead disk.
         FoundSnapshot? Find(string name) => inventory.All.FirstOrDefault(one =>
+            (one.IsRecorded || !IsOfStandby) &&
             one.Record.Name == name && request.Volumes.Contains(one.Volume.Name, StringComparer.Ordinal));
 
         if (request.Name is { } given)

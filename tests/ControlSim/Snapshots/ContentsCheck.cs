@@ -144,13 +144,15 @@ internal sealed class ContentsCheck(World world) : Check
         }
     }
 
-    // The operator is warned of an unfinished resync. Beside an older release, no restore is remembered.
+    // The operator is warned of an unfinished resync or round. Older releases remember no restore.
     private void OnLoss(Cluster cluster, VolumeRecord volume)
     {
         ModelReplica best = CopyCheck.GroupOf(cluster, volume)
             .MaxBy(one => (one.IsWhole, one.Position.Epoch, one.Position.Sequence))!;
         var left = Contents.Of(best.Blocks);
-        if (best.IsWhole && !cluster.HasOlderNode && !_states[volume.Id].Exists(one => one.Contents == left))
+        bool isWarned = !best.IsWhole ||
+            (volume.Common is { } last && best.Position.Sequence < SnapshotRules.Mark(last.OwnMark).Sequence);
+        if (!isWarned && !cluster.HasOlderNode && !_states[volume.Id].Exists(one => one.Contents == left))
         {
             world.Fail("mixture accepted", $"{volume.Name} goes on with {left}, which it never held");
         }

@@ -64,7 +64,10 @@ internal sealed class SnapshotCheck(World world) : Check
             attachment.Writer!.Stream.Select(one => one.Disk).Where(one => one.Images.Count > 0))
         {
             ModelStore store = disk.Host.Daemon!.Store;
-            if (attachment.HasFrontend)
+
+            // A rollback that has begun may use the space that only its own source would need afterwards.
+            if (attachment.HasFrontend || disk.Images.TrueForAll(
+                one => one.Kept is null || IsSource(disk.Host.Cluster.State, one.Kept.Key)))
             {
                 _ = _filledByOwnWrites.Remove(disk);
             }
@@ -133,7 +136,7 @@ internal sealed class SnapshotCheck(World world) : Check
             case ReportCopies report when report.Gone
                 .SelectMany(id => cluster.CopiesOf(new(report.Owner, id)))
                 .FirstOrDefault(one => one.Replica.Name.Replica == report.Place.Replica && one.Disk.IsPulled)
-                is { } copy && !_known[copy.Kept!.Key].Record.IsPoint():
+                is { } copy && IsReadable(copy) && !_known[copy.Kept!.Key].Record.IsPoint():
                 world.Fail("copy forgotten", $"{copy} is reported as gone");
                 break;
         }
@@ -187,6 +190,9 @@ internal sealed class SnapshotCheck(World world) : Check
         }
     }
 
+    private static bool IsSource(ClusterState state, SnapshotKey key) => state.Volumes.Any(
+        one => one is { Standing: VolumeStanding.Ready, Restore.Problem: null } && one.Restore.Source == key);
+
     // Writes are admitted against the space that a node tells of. One of an older release does not.
     private bool CouldBeAsked(ModelDisk disk, long sinceMs) =>
         disk.Host.Level >= ClusterRules.SafeguardsLevel && disk.FilledAtMs < sinceMs &&
@@ -218,9 +224,7 @@ internal sealed class SnapshotCheck(World world) : Check
 
     private bool MayDelete(Cluster cluster, SnapshotKey key, SnapshotRecord snapshot)
     {
-        if (cluster.State.Volumes.Any(
-            one => one is { Standing: VolumeStanding.Ready, Restore.Problem: null } &&
-                one.Restore.Source == key))
+        if (IsSource(cluster.State, key))
         {
             return false;
         }
