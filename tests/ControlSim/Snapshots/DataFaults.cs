@@ -34,9 +34,9 @@ internal static class DataFaults
     ];
 
     /// <summary>Sometimes spoils what a command is about to write.</summary>
-    public static void MaySpoil(Step step)
+    public static void MaySpoil(Step step, bool isOften = false)
     {
-        switch (step.Random.Next(8))
+        switch (step.Random.Next(isOften ? 4 : 8))
         {
             case 0 or 1:
                 var crowding = new Fault("crowd all disks", _ => Crowd(step.Cluster, leastBytes: 1));

@@ -74,6 +74,8 @@ internal sealed record ModelImage(string Id, ModelReplica Replica)
     /// <summary>Null until it has a record.</summary>
     public KeptCopy? Kept { get; set; }
 
+    public long KeptAtMs { get; set; }
+
     public ModelDisk Disk => Replica.Disk;
 
     public string Mark => $"{Replica.Name.Volume}{Point.Epoch:x16}{1:x16}{Point.Sequence:x16}";

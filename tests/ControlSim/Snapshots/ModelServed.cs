@@ -25,6 +25,9 @@ internal sealed class ModelServed(ModelAttachment attachment) : IServedVolume
 
     public long SinceMs { get; } = attachment.Daemon.World.NowMs;
 
+    /// <summary>When the daemon first read or wrote through it.</summary>
+    public long? WorksSinceMs { get; private set; }
+
     public bool IsHeld => World.NowMs < _heldUntilMs;
 
     private World World => attachment.Daemon.World;
@@ -68,6 +71,7 @@ internal sealed class ModelServed(ModelAttachment attachment) : IServedVolume
         BlockOperation operation, ByteRange range, Memory<byte> bytes, TimeSpan limit,
         CancellationToken cancellationToken)
     {
+        WorksSinceMs ??= World.NowMs;
         FilledBytes += operation == BlockOperation.Read ? 0 : range.LengthBytes;
         int[] numbers = [.. BlockBytes.Numbers(range.OffsetBytes, range.LengthBytes)];
         if (range.EndBytes > attachment.Writer?.InForce.SizeBytes)

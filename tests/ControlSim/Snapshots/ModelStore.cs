@@ -70,6 +70,7 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
     public StoredSnapshot Keep(ModelImage image, CopyRecord record, long? keptAt)
     {
         image.Kept = new KeptCopy(new SnapshotFiles("", image.Id), record) { KeptAt = keptAt };
+        image.KeptAtMs = daemon.World.NowMs;
         daemon.World.Trace?.Invoke($"  {image} is kept");
         daemon.World.Checks.ForEach(check => check.OnKept(image));
         _changed.Raise();

@@ -66,8 +66,10 @@ internal sealed class SnapshotCheck(World world) : Check
             ModelStore store = disk.Host.Daemon!.Store;
 
             // A rollback that has begun may use the space that only its own source would need afterwards.
-            if (attachment.HasFrontend || disk.Images.TrueForAll(
-                one => one.Kept is null || IsSource(disk.Host.Cluster.State, one.Kept.Key)))
+            // Space that was granted is not taken back for the first snapshot on a disk.
+            if (attachment.HasFrontend || disk.Images.TrueForAll(one => one.Kept is null ||
+                one.KeptAtMs > attachment.Served.WorksSinceMs ||
+                IsSource(disk.Host.Cluster.State, one.Kept.Key)))
             {
                 _ = _filledByOwnWrites.Remove(disk);
             }

@@ -79,7 +79,8 @@ internal static class StandbyVerbs
         await SnapshotVerbs.DetachAsync(step, names);
         if (maySpoil)
         {
-            DataFaults.MaySpoil(step);
+            bool mayHaveDiverged = names.Any(name => step.State.Volume(name)?.Role == SiteRole.Primary);
+            DataFaults.MaySpoil(step, isOften: mayHaveDiverged);
         }
 
         _ = await step.CallAsync(StandbyApi.CreateStandby, new()
