@@ -28,6 +28,9 @@ internal sealed class ClusterServices
         _snapshots = new SnapshotService(cluster, time);
         Operations.Map(routes);
         _snapshots.Map(routes);
+        var replicas = new ReplicaService(cluster, Operations.Jobs);
+        replicas.Map(routes);
+        new DiskService(cluster, Operations.Jobs, replicas, host.Context.Events).Map(routes);
         new CancelService(cluster, Operations.Jobs).Map(routes);
         new RollbackService(Operations, _snapshots, time).Map(routes);
         new ScheduleService(cluster, time).Map(routes);

@@ -13,36 +13,31 @@ internal sealed class ClusterOperations
 {
     private readonly RecentEvents _events;
     private readonly TimeProvider _time;
-    private readonly JobRegistry _jobs;
-    private readonly OrphanCollector _orphans;
 
     public ClusterOperations(IClusterHost host, RecentEvents events, TimeProvider time)
     {
         (_events, _time) = (events, time);
         Cluster = new ClusterAccess(host, time);
-        _jobs = new JobRegistry(Cluster, events, time);
-        _orphans = new OrphanCollector(Cluster, events, time);
-        Status = new ClusterService(host, Cluster, _jobs, events, time);
-        Nodes = new NodeService(host, Cluster, _orphans, events, time);
-        Volumes = new VolumeService(Cluster, _jobs, events, time);
-        Replicas = new ReplicaService(Cluster, _jobs);
+        Jobs = new JobRegistry(Cluster, events, time);
+        Orphans = new OrphanCollector(Cluster, events, time);
+        Status = new ClusterService(host, Cluster, Jobs, events, time);
+        Nodes = new NodeService(host, Cluster, Orphans, events, time);
+        Volumes = new VolumeService(Cluster, Jobs, events, time);
         Changes = new VolumeChangeService(Cluster, events, time);
     }
 
     /// <summary>Reads the cluster, and sends it commands.</summary>
     public ClusterAccess Cluster { get; }
 
-    public JobRegistry Jobs => _jobs;
+    public JobRegistry Jobs { get; }
 
-    public OrphanCollector Orphans => _orphans;
+    public OrphanCollector Orphans { get; }
 
     public ClusterService Status { get; }
 
     public NodeService Nodes { get; }
 
     public VolumeService Volumes { get; }
-
-    public ReplicaService Replicas { get; }
 
     public VolumeChangeService Changes { get; }
 
@@ -51,10 +46,8 @@ internal sealed class ClusterOperations
         Status.Map(routes);
         Nodes.Map(routes);
         Volumes.Map(routes);
-        Replicas.Map(routes);
-        new DiskService(Cluster, _jobs, Replicas, _events).Map(routes);
         new AttachmentService(Cluster, _events).Map(routes);
         Changes.Map(routes);
-        new UpgradeService(Cluster, Status, _jobs, _time).Map(routes);
+        new UpgradeService(Cluster, Status, Jobs, _time).Map(routes);
     }
 }

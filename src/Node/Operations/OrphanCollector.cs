@@ -8,7 +8,7 @@ namespace Ublk.Node.Operations;
 
 /// <summary>
 /// Asks for the removal of orphans: replica files that the metadata no longer lists.
-/// <see cref="RemovalRules"/> decides which stay.
+/// Their node decides which stay.
 /// </summary>
 internal sealed class OrphanCollector(ClusterAccess cluster, RecentEvents events, TimeProvider time)
 {

@@ -1,6 +1,6 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Node.Operations;
+using Ublk.Node.Replicas;
 using Ublk.Tests.Unit.Metadata;
 using Xunit;
 

@@ -3,9 +3,10 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Hosting;
+using Ublk.Node.Operations;
 using static Ublk.Node.Operations.ClusterAccess;
 
-namespace Ublk.Node.Operations;
+namespace Ublk.Node.Replicas;
 
 /// <summary>Adds, drains and removes the disks of nodes.</summary>
 internal sealed class DiskService(

@@ -1,7 +1,7 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 
-namespace Ublk.Node.Operations;
+namespace Ublk.Node.Replicas;
 
 /// <summary>
 /// Decides whether the files of a replica that the metadata no longer lists may be deleted. They may be the

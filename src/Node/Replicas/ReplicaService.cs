@@ -3,10 +3,11 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
+using Ublk.Node.Operations;
 using Ublk.Node.Volumes;
 using static Ublk.Node.Operations.ClusterAccess;
 
-namespace Ublk.Node.Operations;
+namespace Ublk.Node.Replicas;
 
 /// <summary>Checks the requests about replicas, which become jobs, and plans their steps.</summary>
 internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)

@@ -1,9 +1,10 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
 using Ublk.Node.Snapshots.Storage;
 
-namespace Ublk.Node.Operations;
+namespace Ublk.Node.Replicas;
 
 /// <summary>
 /// The one place that deletes a replica's files. It runs on their node and decides at that moment, because an
