@@ -131,7 +131,7 @@ internal static class SnapshotVerbs
         _ = await step.CallAsync(DataApi.CloseReading.For(reading.Id));
     }
 
-    private static async Task RollBackAsync(Step step)
+    public static async Task RollBackAsync(Step step)
     {
         string name = AnySnapshot(step).Name;
         string[] volumes = [.. step.State.Volumes

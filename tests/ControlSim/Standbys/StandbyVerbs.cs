@@ -41,7 +41,11 @@ internal static class StandbyVerbs
 
         if (!step.Random.OneIn(3))
         {
-            await SnapshotVerbs.WriteAsync(StepIn(step.Cluster, step));
+            // Only before the faults must a rollback get past the rounds that read its volume.
+            bool rollsBack = there.State.Standbys[0].Policy.EverySeconds == 1 &&
+                step.State.Volumes[0].Snapshots.Any();
+            _ = await StepIn(step.Cluster, step)
+                .TryAsync(rollsBack ? SnapshotVerbs.RollBackAsync : SnapshotVerbs.WriteAsync);
             return;
         }
 
