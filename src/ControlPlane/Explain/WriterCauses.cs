@@ -134,7 +134,8 @@ internal static class WriterCauses
             yield return Findings.Of(FindingCode.LeaseLost, Severity.Critical,
                 $"node {s.AttachedNode} has no lease to read volume {s.Volume}, although enough replicas " +
                 "are in sync: they answer too late, or a clock is wrong. Reads wait to avoid returning " +
-                "stale data. Check the load on the nodes and their daemons' logs.",
+                "stale data. Check the load on the nodes and their daemons' logs." +
+                (s.Facts.Record.IsChanging && !s.CanRecover ? Shortfall.WayOut(s) : ""),
                 OperatorCommand.Journal(s.AttachedNode!));
         }
     }

@@ -73,6 +73,14 @@ internal static class NodePlans
             : new End($"replica {replica} need not be waited for");
     }
 
+    /// <summary>Fails a job's last step if an attach that was under way has ended on its node.</summary>
+    public static End? LateArrival(ClusterState state, JobRecord job) =>
+        job is { Kind: JobKind.Maintenance or JobKind.NodeDrain, Steps.Count: 1 } &&
+        state.Volumes.FirstOrDefault(one => one.Attachment is { IsTemporary: false } host &&
+            state.Node(host.Node)?.Name == job.Subject) is { } late
+            ? new($"node {job.Subject} has got volume {late.Name} since; repeat the command", ExitCode.Busy)
+            : null;
+
     public static Decision Remove(ClusterState state, DueStep due)
     {
         if (state.Node(due.Step.Node!.Value) is not { } node)

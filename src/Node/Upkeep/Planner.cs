@@ -246,6 +246,7 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
         if (memory is { Outcome: { } end, IsActing: false } && (chores is not { IsActing: true } ||
             memory.UnchangedMs("ended", true, round.NowMs) > Goal.ShortLimitMs))
         {
+            end = end.Code == 0 ? NodePlans.LateArrival(state, job) ?? end : end;
             ActionResult? undo = chores?.Results.GetValueOrDefault(CopyGate.DroppingLearner);
             string orphan = memory.Learner is not null && undo?.Value is string remark ? remark : "";
             string text = end.Code == 0 ? end.Text : About(first, end.Text + orphan);

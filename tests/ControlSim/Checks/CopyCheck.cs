@@ -35,12 +35,14 @@ internal sealed class CopyCheck(World world) : Check
 
         (VolumeRecord old, VolumeRecord now) = (before.Volume(name)!, cluster.State.Volume(name)!);
         ModelReplica[] had = GroupOf(cluster, old), has = GroupOf(cluster, now);
+        bool IsUndamaged(ModelReplica one) => (one.Damage ?? old.DamageOf(one.Name.Replica)) is null;
 
         // A move may not count on the absence of its source. The jobs beside release 0.1 are not seen here.
         bool isMove = has.Except(had).Any() && before.Jobs.Count > 0;
-        ModelReplica[] gone = [.. had.Except(has).Where(
+        ModelReplica[] gone = [.. had.Except(has).Where(IsUndamaged).Where(
             one => IsSound(one) || (isMove && !_writtenOff.Contains(one) && !one.Disk.IsLost))];
-        int needed = Math.Min(now.WholeGroup.Replicas.Count, gone.Length + had.Intersect(has).Count(IsSound));
+        int staying = had.Intersect(has).Where(IsUndamaged).Count(IsSound);
+        int needed = Math.Min(now.WholeGroup.Replicas.Count, gone.Length + staying);
         if (gone.Length > 0 && has.Count(MaySeemSound) < needed)
         {
             world.Fail("sound copy given up", $"{gone[0]} of {name} has lost its vote to an unsound replica");

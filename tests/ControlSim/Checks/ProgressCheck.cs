@@ -1,3 +1,5 @@
+using Ublk.Node.Volumes;
+
 namespace Ublk.ControlSim;
 
 /// <summary>
@@ -45,7 +47,7 @@ internal sealed class ProgressCheck : Check
             step.World.Watch(step.TryAsync(_ => step.CallAsync(NodeApi.UncordonNode.For(first.Name))));
         }
 
-        return Task.WhenAll(step.State.Nodes.Where(node => node.IsMember && node.Maintenance is not null &&
+        return Task.WhenAll(step.State.Nodes.Where(node => node.Maintenance is not null &&
                 step.Cluster.HostOf(node.Id) is { IsUp: true } or { IsLost: true })
             .Select(node => step.CallAsync(NodeApi.EndMaintenance.For(node.Name))));
     }
@@ -85,6 +87,8 @@ internal sealed class ProgressCheck : Check
         }
 
         ModelReplica[] group = CopyCheck.GroupOf(cluster, volume);
+        volume = volume.WithFindingOf(cluster.Daemons.Select(one => one.Volumes.Find(volume.Name)?.Report())
+            .FirstOrDefault(report => report is not null));
         bool canWork = HasQuorum(cluster, volume) && volume.IsComplete && !volume.ImageDamage().Any() &&
             (volume.Attachment is not null ||
                 group.Any(one => !one.Disk.IsLost && cluster.State.Node(one.Disk.Host.Id)!.TakesData));

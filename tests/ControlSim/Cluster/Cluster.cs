@@ -159,10 +159,6 @@ internal sealed class Cluster
                 break;
             case AdmitNode or ReplaceNode:
                 HostAt(State.Nodes[^1].Address).Id = answer.Number;
-
-                // The others refuse the key of a replaced node, even if it was only away.
-                Hosts.FindAll(host => State.Node(host.Id) is { IsMember: false })
-                    .ForEach(host => host.Lose());
                 break;
             case ChangeNode { Standing: NodeStanding.Removed } removal:
                 World.Time.After(100, () => Retire(HostOf(removal.Node)));

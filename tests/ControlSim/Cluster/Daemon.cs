@@ -132,6 +132,11 @@ internal sealed class Daemon : IClusterHost, IClusterNode
             voter.Host, 20_000,
             (_, ended) => planner.PlanAsync(join, Cluster.AdmissionOf(Host, planner.IsWitness(join)), ended),
             ModelNetwork.Silence, cancellationToken);
+        if (Cluster.Hosts.Exists(host => host.Name == request.Replaces && host.IsMember && !host.IsLost))
+        {
+            throw new CommandException(ExitCode.Busy, "no operator replaces a host that is only away");
+        }
+
         if (Cluster.Commit(command) is { Status: not CommandStatus.Done } refusal)
         {
             throw AttachmentRules.Refusal(refusal);

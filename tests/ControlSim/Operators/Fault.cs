@@ -108,11 +108,12 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
         return null;
     }
 
+    // The loss of a majority, or of a voter of release 0.1, leaves work that the model of the log cannot do.
     private static Action? LoseNode(ModelDisk disk)
     {
         Cluster cluster = disk.Host.Cluster;
         if (cluster.Voters.Count(one => one != disk.Host && one is { IsLost: false, IsMember: true }) >= 2 &&
-            LeavesACopy(cluster, other => other.Host == disk.Host))
+            disk.Host.Level > 0 && LeavesACopy(cluster, other => other.Host == disk.Host))
         {
             disk.Host.Lose();
         }
