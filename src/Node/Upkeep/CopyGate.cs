@@ -103,12 +103,21 @@ internal static class CopyGate
 
     private static Decision? KeepsCopies(Goal goal, GroupRecord after)
     {
+        // Damage may be found, and a lost replica may return, between the two steps of a change.
+        bool isRebuild = goal.Steps.Any(one => one.Step.IsLeavingLost);
+        ReplicaRecord? leaving = goal.Volume.Replicas.FirstOrDefault(
+            one => goal.Volume.IsWanted(one.Id) && !after.Replicas.Contains(one.Id));
+        if (leaving is not null && (!isRebuild || goal.IsOpen(leaving)) &&
+            goal.Volume.WithFindingOf(goal.Writer).DamageObstacle(leaving) is { } damage)
+        {
+            return new Wait(damage, Goal.ShortLimitMs, ExitCode.Busy);
+        }
+
         int now = goal.Observed.SoundIn(goal.Volume, goal.Volume.WholeGroup);
         int then = goal.Observed.SoundIn(goal.Volume, after);
 
         // The replica that leaves may only be restarting, so its absence excuses no unsound successor.
-        bool lacksSuccessor = !goal.Steps.Any(one => one.Step.IsLeavingLost) &&
-            goal.Volume.WholeGroup.Replicas.Except(after.Replicas).Any() &&
+        bool lacksSuccessor = !isRebuild && leaving is not null &&
             after.Replicas.Except(goal.Volume.WholeGroup.Replicas)
                 .Any(fresh => goal.Observed.SoundIn(goal.Volume, new([fresh], 1)) == 0);
         if (then >= Math.Min(now, after.Replicas.Count) && !lacksSuccessor)
