@@ -68,9 +68,10 @@ internal sealed class ReplicaPlacement(
     {
         NodeCapacity Offered(NodeCapacity disk) => disk.Node switch
         {
-            var node when node == step.Leaving?.Node =>
-                disk with { Refusal =
-                    $"has a replica already (you can add a disk to node {state.Node(node)?.Name})" },
+            var node when node == step.Leaving?.Node => disk with
+            {
+                Refusal = $"has a replica already (you can add a disk to node {state.Node(node)?.Name})",
+            },
             var node when node != (step.Node ?? node) => disk with { Refusal = "is not the chosen node" },
             _ => disk,
         };

@@ -28,10 +28,10 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
             return images;
         }
 
-        if ((goal.Ask(
+        Decision? verifying = goal.Ask(
             "snapshots", "verifying the snapshots", VerifyCopiesAsync, out var reports,
-            all => all.All(one => one.Report?.IsDone != false)) ?? SnapshotPlans.NeedCopies(goal))
-                is { } busy)
+            all => all.All(one => one.Report?.IsDone != false));
+        if ((verifying ?? SnapshotPlans.NeedCopies(goal)) is { } busy)
         {
             return busy;
         }

@@ -272,8 +272,8 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
                 continue;
             }
 
-            if (GroupChange.Next(volume, now => now with { WriteQuorum = quorum }, out var step)
-                is { } problem)
+            string? problem = GroupChange.Next(volume, now => now with { WriteQuorum = quorum }, out var step);
+            if (problem is not null)
             {
                 throw new CommandException(ExitCode.Busy, problem);
             }

@@ -112,8 +112,8 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
         }
 
         CopyTarget target = default;
-        if ((goal.NeedQuorum() ?? CopyPlacement.Reserve(goal, _step, due.Job.IsUnasked, out target))
-            is { } stop)
+        Decision? stop = goal.NeedQuorum() ?? CopyPlacement.Reserve(goal, _step, due.Job.IsUnasked, out target);
+        if (stop is not null)
         {
             // The earlier steps of the job may free the space.
             return stop is End && due.Index > due.Job.Ended ? CopyPlacement.NoSlot : stop;

@@ -24,8 +24,8 @@ internal static class CopyGate
         }
 
         Configure? command = null;
-        if ((DamageObstacle(goal, step) ?? GroupChange.Next(goal.Volume, _ => wanted, out command))
-            is { } why)
+        string? why = DamageObstacle(goal, step) ?? GroupChange.Next(goal.Volume, _ => wanted, out command);
+        if (why is not null)
         {
             return new End(why, ExitCode.Busy);
         }
