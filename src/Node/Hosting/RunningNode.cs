@@ -59,7 +59,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         _following = Task.WhenAll(
             context.WatchAsync("list of volumes", volumes.FollowAsync(atStart, ending), ending),
             context.WatchAsync("list of replicas", host.Replicas.FollowAsync(ending), ending),
-            context.WatchAsync("store of snapshots", store.RunAsync(ending), ending),
+            store.RunAsync(loop => context.WatchAsync("store of snapshots", loop, ending), ending),
             context.WatchAsync("search for duplicates", guard.RunAsync(context.OnFault, ending), ending),
             context.WatchAsync("exchange of addresses", exchange.RunAsync(metadata, seeds, ending), ending));
     }

@@ -136,7 +136,8 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         await SubmitAsync(filling.Volume, 0, default, s_flushLimit, cancellationToken);
         await _cluster.RecordSpanAsync(filling.Volume, record, cancellationToken);
         _ = await _cluster.AskAsync(
-            _cluster.Node.Identity.Node, NodeRpcs.Detach, new(volume, false), CancellationToken.None);
+            _cluster.Node.Identity.Node, NodeRpcs.Detach with { Limit = s_flushLimit }, new(volume, false),
+            CancellationToken.None);
         _ = _fillings.TryRemove(fill, out _);
         _ = await _cluster.ExecuteAsync(new EndFilling(volume, fill), CancellationToken.None);
         ObservedCluster now = await _cluster.ReadAsync(cancellationToken, QueryTimeout.Short);

@@ -1,3 +1,5 @@
+using Ublk.Node.Hosting;
+
 namespace Ublk.Node.Monitoring.Notify;
 
 /// <summary>Work in the background that the daemon's stop cancels, and does not wait long for.</summary>
@@ -10,10 +12,11 @@ internal sealed class BackgroundTask : IAsyncDisposable
     private readonly TimeProvider _time;
     private readonly Task _running;
 
-    public BackgroundTask(Func<CancellationToken, Task> work, TimeProvider time)
+    public BackgroundTask(string name, Func<CancellationToken, Task> work, NodeContext context)
     {
         CancellationToken ending = _ending.Token;
-        (_time, _running) = (time, Task.Run(() => work(ending), ending));
+        _time = context.Time;
+        _running = context.WatchAsync(name, Task.Run(() => work(ending), ending), ending);
     }
 
     public async ValueTask DisposeAsync()

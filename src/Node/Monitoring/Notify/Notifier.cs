@@ -8,7 +8,7 @@ namespace Ublk.Node.Monitoring.Notify;
 internal static class Notifier
 {
     public static IAsyncDisposable Start(MonitoringContext services) =>
-        new BackgroundTask(ending => RunAsync(services, ending), services.Context.Time);
+        new BackgroundTask("notifier", ending => RunAsync(services, ending), services.Context);
 
     private static async Task RunAsync(MonitoringContext services, CancellationToken ending)
     {

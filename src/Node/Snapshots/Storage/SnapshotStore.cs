@@ -55,10 +55,10 @@ internal sealed partial class SnapshotStore(
     public void Tell(string volume, string kind, string text) => host.Tell(volume, kind, text);
 
     /// <summary>Runs until it is cancelled, and then ends all holds.</summary>
-    public async Task RunAsync(CancellationToken ending)
+    public async Task RunAsync(Func<Task, Task> watch, CancellationToken ending)
     {
-        await Task.WhenAll(new SnapshotWatch(this, host).RunAsync(ending), Reconciler.RunAsync(ending))
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Task[] loops = [.. new SnapshotWatch(this, host).Start(ending), Reconciler.RunAsync(ending)];
+        await Task.WhenAll(loops.Select(watch)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Task leases;
         lock (_lock)
         {

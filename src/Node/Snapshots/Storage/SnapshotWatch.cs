@@ -15,8 +15,10 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
     private static readonly TimeSpan s_countPause = TimeSpan.FromSeconds(5);
 
     /// <summary>Runs until it is cancelled. Counting never delays the rescue of a full disk.</summary>
-    public Task RunAsync(CancellationToken ending) => Task.WhenAll(
-        RepeatAsync(WatchAsync, ending), RepeatAsync(() => Task.Run(Count), ending), FindDisksAsync(ending));
+    public Task[] Start(CancellationToken ending) =>
+    [
+        RepeatAsync(WatchAsync, ending), RepeatAsync(() => Task.Run(Count), ending), FindDisksAsync(ending),
+    ];
 
     private async Task RepeatAsync(Func<Task<TimeSpan>> round, CancellationToken ending)
     {
