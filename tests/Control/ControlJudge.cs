@@ -1,4 +1,3 @@
-using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Xunit.Sdk;
 

@@ -56,7 +56,7 @@ public sealed class SimulatorTests
         using Process process = Process.Start(new ProcessStartInfo(
             "dotnet", [Path.Combine(folder, "Ublk.ControlSim.dll"), .. options])
         {
-            RedirectStandardOutput = true,
+            RedirectStandardOutput = true, UseShellExecute = false,
         })!;
         string output = await process.StandardOutput.ReadToEndAsync(TestContext.Current.CancellationToken);
         await process.WaitForExitAsync(TestContext.Current.CancellationToken);

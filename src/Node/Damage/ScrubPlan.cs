@@ -5,7 +5,6 @@ using Ublk.Node.Operations;
 using Ublk.Node.Snapshots;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Upkeep;
-using Ublk.Node.Volumes;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Snapshots;
 using static Ublk.Node.Upkeep.Decision;
@@ -23,7 +22,7 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
 
         // Snapshots may share damaged blocks, so they are verified after a finding too.
         Decision images = CheckImages(readsLoneReplica: _first.Damage is not null);
-        if (images is not End { Code: 0 or ExitCode.BadImage } compared)
+        if (images is not End { Code: ExitCode.Success or ExitCode.BadImage } compared)
         {
             return images;
         }
@@ -38,9 +37,9 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
 
         string[] damaged = [.. reports.SelectMany(
             one => one.Report?.Damaged ?? [], (one, name) => $"{_volume.Name}@{name} on node {one.Node}")];
-        if (compared.Code != 0 || damaged.Length > 0)
+        if (!compared.IsReached || damaged.Length > 0)
         {
-            return compared.Code != 0 ? compared : new End(
+            return !compared.IsReached ? compared : new End(
                 $"copies of snapshots are damaged, and cannot be repaired: {string.Join(", ", damaged)}; " +
                 $"see 'qublk snapshot list {_volume.Name}'", ExitCode.BadImage);
         }
@@ -63,14 +62,14 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
     public Decision After(Decision restore)
     {
         bool wasDamaged = _first.Restore is { IsFull: true } || _volume.ImageDamage().Any();
-        if (restore is not End { Code: 0 } || !wasDamaged)
+        if (restore is not End { IsReached: true } || !wasDamaged)
         {
             return restore;
         }
 
         return CheckImages(readsLoneReplica: true) switch
         {
-            End { Code: 0 } => restore,
+            End { IsReached: true } => restore,
             End failure => failure with
             {
                 Text = $"the volume may still be damaged: {failure.Text}. Otherwise {restore.Text}",
@@ -95,7 +94,7 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
             return acting;
         }
 
-        return result.Code != 0 || !_volume.ImageDamage().Intersect(_first.ImageDamage()).Any()
+        return !result.IsReached || !_volume.ImageDamage().Intersect(_first.ImageDamage()).Any()
             ? result : new End(
             $"{result.Text}; the known damage is cleared only when all replicas are compared, " +
             goal.SeeExplain, ExitCode.BadImage);

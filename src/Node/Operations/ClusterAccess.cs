@@ -6,7 +6,6 @@ using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Hosting;
 using Ublk.Node.Volumes;
-using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Operations;
 

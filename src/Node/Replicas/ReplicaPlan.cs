@@ -112,7 +112,8 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
         }
 
         CopyTarget target = default;
-        Decision? stop = goal.NeedQuorum() ?? CopyPlacement.Reserve(goal, _step, due.Job.IsUnasked, out target);
+        Decision? stop =
+            goal.NeedQuorum() ?? CopyPlacement.Reserve(goal, _step, due.Job.IsUnasked, out target);
         if (stop is not null)
         {
             // The earlier steps of the job may free the space.
@@ -262,7 +263,7 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
         return _step.Kind == JobStepKind.RemoveReplica ? new End($"replica {leaving.Id} was removed{remark}")
             : new End(
                 $"replica {leaving.Id} has left the volume meanwhile{remark}",
-                due.Job is { Kind: JobKind.Command } ? ExitCode.Busy : 0);
+                due.Job is { Kind: JobKind.Command } ? ExitCode.Busy : ExitCode.Success);
     }
 
     private Decision? NeedSnapshots() => _step.DropsSnapshots ? null : SnapshotPlans.NeedCopies(goal);

@@ -6,7 +6,6 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Operations;
 using Ublk.Node.Snapshots.Storage;
-using Ublk.Node.Volumes;
 
 namespace Ublk.Node.Snapshots;
 

@@ -6,7 +6,6 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
 using Ublk.Node.Snapshots;
 using Ublk.Node.Snapshots.Storage;
-using Ublk.Replication.Runtime;
 
 namespace Ublk.Node.Standbys;
 

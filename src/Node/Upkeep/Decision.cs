@@ -23,5 +23,8 @@ internal abstract record Decision(string Text)
     public sealed record Wait(string Text, long? LimitMs, ExitCode Code = ExitCode.TimedOut) : Decision(Text);
 
     /// <summary>The goal is reached, or has failed.</summary>
-    public sealed record End(string Text, ExitCode Code = 0) : Decision(Text);
+    public sealed record End(string Text, ExitCode Code = ExitCode.Success) : Decision(Text)
+    {
+        public bool IsReached => Code == ExitCode.Success;
+    }
 }

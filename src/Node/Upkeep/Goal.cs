@@ -3,7 +3,6 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
-using Ublk.Node.Volumes;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using static Ublk.Node.Upkeep.Decision;

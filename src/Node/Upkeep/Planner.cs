@@ -141,7 +141,7 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
             if (decision is End end)
             {
                 due.Memory.Outcome =
-                    end.Code == 0 ? end : end with { Text = end.Text + due.Step.RemainsIn(volume) };
+                    end.IsReached ? end : end with { Text = end.Text + due.Step.RemainsIn(volume) };
                 _budget.Free(owner => owner == due.Memory);
             }
 
@@ -165,7 +165,8 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
     }
 
     private static End Deleted(JobStep step) =>
-        new("the volume was deleted meanwhile", step.Kind == JobStepKind.Restore ? ExitCode.NotFound : 0);
+        new("the volume was deleted meanwhile", step.Kind == JobStepKind.Restore
+            ? ExitCode.NotFound : ExitCode.Success);
 
     private Decision DecideStep(Goal goal, DueStep due) => goal.Volume.Standing switch
     {
@@ -246,10 +247,10 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
         if (memory is { Outcome: { } end, IsActing: false } && (chores is not { IsActing: true } ||
             memory.UnchangedMs("ended", true, round.NowMs) > Goal.ShortLimitMs))
         {
-            end = end.Code == 0 ? NodePlans.LateArrival(state, job) ?? end : end;
+            end = end.IsReached ? NodePlans.LateArrival(state, job) ?? end : end;
             ActionResult? undo = chores?.Results.GetValueOrDefault(CopyGate.DroppingLearner);
             string orphan = memory.Learner is not null && undo?.Value is string remark ? remark : "";
-            string text = end.Code == 0 ? end.Text : About(first, end.Text + orphan);
+            string text = end.IsReached ? end.Text : About(first, end.Text + orphan);
             var command = new EndJobStep(job.Id, first.Index, text, (int)end.Code);
             Act record = new(
                 "end", "finishing",
@@ -259,7 +260,8 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
 
         DueStep? shown = steps.Where(one => one.Memory is { Outcome: null, Last: not null })
             .MinBy(one => one.Memory.Last is Wait);
-        double?[] parts = [.. steps.Select(one => one.Memory.Outcome?.Code == 0 ? 1 : one.Memory.Last?.Part)];
+        double?[] parts =
+            [.. steps.Select(one => one.Memory.Outcome is { IsReached: true } ? 1 : one.Memory.Last?.Part)];
         plan.Progress.Add(new JobProgressReport(
             job.Id, shown is null ? "finishing" : About(shown, shown.Memory.Last!.Text),
             parts.Any(part => part is not null) ? parts.Sum() : null));

@@ -1,5 +1,4 @@
 using Ublk.ControlPlane.Contracts;
-using Ublk.Node.Operations;
 using Ublk.Node.Replicas;
 using Ublk.Tests.Unit.Identity;
 using Xunit;

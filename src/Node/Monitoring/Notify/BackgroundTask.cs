@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using Ublk.Node.Hosting;
 
 namespace Ublk.Node.Monitoring.Notify;
@@ -16,6 +17,10 @@ internal sealed class BackgroundTask : IAsyncDisposable
     {
         CancellationToken ending = _ending.Token;
         _time = context.Time;
+
+        // Volumes matter more than their monitoring, so its failure is only logged.
+        ILogger log = context.Logs.CreateLogger("qublk");
+        context = context with { OnFault = failure => NotifyLog.Failed(log, $"the {name}", failure) };
         _running = context.WatchAsync(name, Task.Run(() => work(ending), ending), ending);
     }
 

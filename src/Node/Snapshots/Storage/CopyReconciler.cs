@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using Ublk.Common;
-using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 
