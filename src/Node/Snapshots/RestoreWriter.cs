@@ -67,6 +67,7 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
             if (volume.Restore.IsFull || volume.ImageDamage().Any())
             {
                 answers = await target.AskPresentAsync(cut => restore.DamageInAsync(cut, ending), ending);
+                target.Space.BeginRepair();
                 await restore.RunAsync(answers.Aggregate(DataRanges.Union), ending, areDamaged: true);
             }
 

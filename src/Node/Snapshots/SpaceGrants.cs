@@ -16,6 +16,10 @@ internal sealed class SpaceGrants(ClusterAccess cluster, IServedVolume served, V
     private readonly List<Task> _writes = [];
     private long _grantedBytes;
     private string? _shortage;
+    private bool _isRepairing;
+
+    /// <summary>Later writes also replace shared blocks, which the cost of a rollback leaves out.</summary>
+    public void BeginRepair() => (_isRepairing, _grantedBytes) = (true, 0);
 
     /// <summary>Runs a write once it is admitted.</summary>
     /// <exception cref="CommandException">The write does not fit.</exception>
@@ -55,8 +59,10 @@ internal sealed class SpaceGrants(ClusterAccess cluster, IServedVolume served, V
         return problem is not null && volume is { Restore: { } rollback, Filling: null }
             ? await AskAsync(rollback.Source) : problem;
 
-        SpaceCost CostOn(ReplicaSpace space) => new(
-            Math.Min(space.SharesBlocks ? writtenBytes : newBytes, space.Cost?.NeededBytes ?? long.MaxValue));
+        SpaceCost CostOn(ReplicaSpace space) => new(Math.Min(
+            space.SharesBlocks ? writtenBytes : newBytes,
+            space.Cost is null || (_isRepairing && space.SharesBlocks)
+                ? long.MaxValue : space.Cost.NeededBytes));
 
         async Task<string?> AskAsync(SnapshotKey? source)
         {

@@ -36,6 +36,11 @@ internal abstract class Check
     {
     }
 
+    /// <summary>A restore or round is about to write these, or a reading has given them.</summary>
+    public virtual void OnDelivered(Block?[] blocks)
+    {
+    }
+
     public virtual void OnCut(ModelImage cut)
     {
     }

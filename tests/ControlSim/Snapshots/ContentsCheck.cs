@@ -11,7 +11,7 @@ internal sealed class ContentsCheck(World world) : Check
     private readonly Dictionary<string, Contents> _cuts = new(StringComparer.Ordinal);
     private readonly Dictionary<SnapshotKey, ModelImage> _snapshots = [];
     private readonly HashSet<string> _unflushed = new(StringComparer.Ordinal);
-    private readonly List<Block?> _cutBlocks = [];
+    private readonly List<ModelImage> _images = [];
     private readonly Dictionary<string, long> _writtenAtMs = new(StringComparer.Ordinal);
     private int _disturbances = world.Random.Next(8);
 
@@ -43,10 +43,18 @@ internal sealed class ContentsCheck(World world) : Check
             .Any(atMs => marks.All(mark => WasHeld(mark, atMs)));
     }
 
+    public override void OnDelivered(Block?[] blocks)
+    {
+        if (blocks.Any(block => block is { IsRotten: true } && !UnguardedValues().Contains(block.Value())))
+        {
+            world.Fail("rot delivered", $"a block of {Contents.Of(blocks)} has rotted under a checksum");
+        }
+    }
+
     public override void OnCut(ModelImage cut)
     {
         _cuts[cut.Mark] = cut.Contents;
-        _cutBlocks.AddRange(cut.Blocks);
+        _images.Add(cut);
 
         // Hosts write too seldom to meet a cut by chance.
         if (world.Random.OneIn(3) && _disturbances-- > 0)
@@ -106,6 +114,10 @@ internal sealed class ContentsCheck(World world) : Check
         }
     }
 
+    // Nothing can notice the rot that came before the first checksum.
+    private IEnumerable<long> UnguardedValues() =>
+        _images.SelectMany(image => image.Sums ?? image.Blocks.Select(BlockBytes.Value));
+
     private void Follow(Cluster cluster, VolumeRecord old, VolumeRecord now, ClusterCommand command)
     {
         switch (command)
@@ -126,7 +138,7 @@ internal sealed class ContentsCheck(World world) : Check
                 break;
             case ReportDamage { Found: [{ Snapshot: null } found, ..] }
                 when found.Text.StartsWith("a snapshot", StringComparison.Ordinal) &&
-                    !_cutBlocks.Exists(block => block is { IsRotten: true }):
+                    !UnguardedValues().Any(value => value < 0):
                 world.Fail("damage invented", $"nothing of {now.Name} has rotted, but {found.Text}");
                 break;
             case BeginRollback when old.IsComplete && now.Snapshot(now.Restore!.Undo ?? "") is { } undo &&

@@ -17,7 +17,7 @@ internal sealed class ModelServed(ModelAttachment attachment) : IServedVolume
 
     public bool IsServed => attachment.IsServed;
 
-    public string? Loss => null;
+    public string? Loss => attachment.Loss;
 
     public long FilledBytes { get; private set; }
 
@@ -123,6 +123,7 @@ internal sealed class ModelServed(ModelAttachment attachment) : IServedVolume
     // Block by block, because these few stand for a volume that takes a while.
     private async Task<BlockStatus> WriteAsync(int[] numbers, Block?[] blocks)
     {
+        World.Checks.ForEach(check => check.OnDelivered(blocks));
         foreach ((int index, int at) in numbers.Index())
         {
             Block? block = blocks.ElementAtOrDefault(index);

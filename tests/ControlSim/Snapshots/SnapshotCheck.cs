@@ -9,11 +9,14 @@ namespace Ublk.ControlSim;
 /// </summary>
 internal sealed class SnapshotCheck(World world) : Check
 {
+    /// <summary>Some history must reach this, as it must each verb.</summary>
+    public const string Expiry = "a scheduled snapshot expires";
+
     // How long a node may take to learn of a loss elsewhere.
     private const int NoticeMs = 4000;
 
     private readonly Dictionary<SnapshotKey, Known> _known = [];
-    private readonly HashSet<ModelDisk> _filledByOwnWrites = [];
+    private readonly Dictionary<ModelDisk, long> _filledByOwnWriteAtMs = [];
     private readonly Dictionary<ModelDisk, long> _thereAtMs = [], _awayAtMs = [];
 
     /// <summary>The names of the snapshots that an operator has tried to delete.</summary>
@@ -40,7 +43,6 @@ internal sealed class SnapshotCheck(World world) : Check
     public override void OnFault(Cluster cluster)
     {
         LastFaultMs = world.NowMs;
-        _filledByOwnWrites.Clear();
         foreach (ModelDisk disk in cluster.Hosts.SelectMany(host => host.Disks).Where(one => !one.IsLost))
         {
             _thereAtMs[disk] = world.NowMs;
@@ -71,12 +73,12 @@ internal sealed class SnapshotCheck(World world) : Check
                 one.KeptAtMs > attachment.Served.WorksSinceMs ||
                 IsSource(disk.Host.Cluster.State, one.Kept.Key)))
             {
-                _ = _filledByOwnWrites.Remove(disk);
+                _ = _filledByOwnWriteAtMs.Remove(disk);
             }
             else if (CouldBeAsked(disk, attachment.Served.SinceMs) &&
                 !store.Pressed.Contains(disk) && store.QuotaOf(disk).IsDiskFull)
             {
-                _ = _filledByOwnWrites.Add(disk);
+                _filledByOwnWriteAtMs[disk] = world.NowMs;
             }
         }
     }
@@ -105,7 +107,8 @@ internal sealed class SnapshotCheck(World world) : Check
         }
 
         known.DropsMs.Add(world.NowMs);
-        if (_filledByOwnWrites.Contains(copy.Disk) && !known.Record.IsPoint())
+        if (_filledByOwnWriteAtMs.GetValueOrDefault(copy.Disk) > copy.Disk.FilledAtMs &&
+            !known.Record.IsPoint())
         {
             world.Fail("snapshot pushed out", $"{copy} was dropped for the daemon's own writes");
         }
@@ -238,7 +241,7 @@ internal sealed class SnapshotCheck(World world) : Check
 
         if (ScheduledSnapshot.Among([snapshot]).FirstOrDefault() is { } scheduled)
         {
-            _ = world.Reached.Add("a scheduled snapshot expires");
+            _ = world.Reached.Add(Expiry);
             return scheduled.Rules.All(rule => HasReleased(cluster, key.Volume, rule, scheduled));
         }
 

@@ -122,6 +122,7 @@ internal static class SnapshotVerbs
         await step.World.Time.DelayAsync(step.Random.Next(4000));
         _ = await step.CallAsync(DataApi.RenewReading.For(reading.Id));
         byte[] bytes = await step.CallAsync(DataApi.ReadBytes.For(reading.Id, 0, reading.SizeBytes));
+        step.World.Check<ContentsCheck>().OnDelivered(BlockBytes.Decode(bytes));
         if (Contents.Of(BlockBytes.Decode(bytes)) != step.World.Check<ContentsCheck>().At(reading.Mark))
         {
             step.World.Fail(
