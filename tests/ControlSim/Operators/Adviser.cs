@@ -47,7 +47,9 @@ internal static partial class Adviser
                 step.CallAsync(VolumeApi.AcceptLoss.For(volume), new(All("--keep"), All("--is-off"))),
             ["restart", _, "on", "node", var name, ..] =>
                 Fault.Kill.RunAsync(step.Cluster.Hosts.FindLast(host => host.Name == name)!.Disks[0], 500),
-            ["job", "cancel", var job] => step.CallAsync(ClusterApi.CancelJob.For(job)),
+            ["job", "cancel", var job]
+                when step.State.Jobs.Any(one => $"{one.Id}" == job && !one.IsUnasked) =>
+                step.CallAsync(ClusterApi.CancelJob.For(job)),
             ["node", "drain", var name, ..] => step.CallAsync(NodeApi.DrainNode.For(name), new()),
             ["node", "clean", var name] => step.CallAsync(NodeApi.CleanNode.For(name), new()),
             ["node", "remove", var name] when IsLost(step, name) =>
