@@ -38,7 +38,7 @@ internal static class ScheduleVerbs
         SnapshotApi.ScheduleSnapshots.For(step.Name), AnyRules(step),
         now => now.SnapshotSchedule is not null);
 
-    private static Task SetNamedAsync(Step step) => step.CallAsync(
+    private static Task<NamedSchedule> SetNamedAsync(Step step) => step.CallAsync(
         SnapshotApi.SetSnapshotSchedule.For("gold"),
         new() { Volumes = [step.Name], Snapshots = AnyRules(step) });
 

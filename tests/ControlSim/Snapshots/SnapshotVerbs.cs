@@ -168,7 +168,7 @@ internal static class SnapshotVerbs
         }
     }
 
-    private static Task CloneAsync(Step step)
+    private static Task<VolumeView> CloneAsync(Step step)
     {
         SnapshotRecord source = AnySnapshot(step);
         DataFaults.MaySpoil(step);
