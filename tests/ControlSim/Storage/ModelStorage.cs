@@ -57,7 +57,8 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
         foreach (ModelReplica replica in Replicas.ToArray())
         {
             long now = daemon.World.NowMs;
-            replica.OrphanSinceMs = orphans.Contains(replica.Image) ? replica.OrphanSinceMs ?? now : null;
+            replica.OrphanSinceMs =
+                orphans.Contains(replica.Image, StringComparer.Ordinal) ? replica.OrphanSinceMs ?? now : null;
             if (now - replica.OrphanSinceMs >= life.TotalMilliseconds)
             {
                 yield return replica.Image;
