@@ -26,6 +26,7 @@ internal static class NodeVerbs
         new("join", 1, step => JoinAsync(step, replaces: null)),
         new("join --replaces", 2, ReplaceAsync),
         new("disk add", 2, step => AddDiskAsync(step, step.Random.Pick(step.Daemon.Host.Disks))),
+        new("two losses", 1, LoseTwoAsync),
         new("disk drain", 3, DrainDiskAsync),
     ];
 
@@ -46,6 +47,18 @@ internal static class NodeVerbs
         await step.World.Time.DelayAsync(step.Random.Next(15_000));
         await JoinAsync(
             step, step.Random.Pick(step.Cluster.Hosts.Where(one => one.IsLost && one.IsMember)).Name);
+    }
+
+    // Only a wide volume outlives two losses, after which its two rebuilds compete.
+    private static async Task LoseTwoAsync(Step step)
+    {
+        VolumeView wide = await step.CallAsync(
+            VolumeApi.CreateVolume,
+            new() { Name = VolumeVerbs.FreeName(step), SizeBytes = 4 * Block.Bytes, Replicas = 5 });
+        step.Volume = step.Random.Pick(step.State.Volumes.Where(one => one.Id == wide.Id));
+        ModelDisk[] disks = [.. step.Volume.Replicas.Select(step.Cluster.DiskOf)];
+        await Fault.Named("lose node").RunAsync(disks[0], lastsMs: 0);
+        await Fault.Named("lose disk").RunAsync(step.Random.Pick(disks), lastsMs: 0);
     }
 
     private static async Task DrainAsync(Step step)
