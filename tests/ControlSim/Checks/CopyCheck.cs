@@ -78,8 +78,9 @@ internal sealed class CopyCheck(World world) : Check
     /// <summary>Whether it is sound, or was so recently that a node need not know better.</summary>
     public bool MaySeemSound(ModelReplica replica) => IsSound(replica) ||
         (_soundAtMs.TryGetValue(replica, out long atMs) &&
-            (world.NowMs - atMs < NoticeMs || world.NowMs < world.ConfusedUntilMs)) ||
-        (HasAll(replica) && world.NowMs < world.ConfusedUntilMs);
+            (world.NowMs < world.ConfusedUntilMs ? world.ConfusedSinceMs : world.NowMs) - atMs < NoticeMs) ||
+        (replica.Disk is { IsLost: false, IsPulled: false, Host.Daemon: not null } && HasAll(replica) &&
+            world.NowMs < world.ConfusedUntilMs);
 
     private static IEnumerable<ModelReplica> ReplicasIn(Cluster cluster) =>
         cluster.Hosts.SelectMany(host => host.Disks).SelectMany(disk => disk.Replicas);

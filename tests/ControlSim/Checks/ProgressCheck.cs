@@ -10,9 +10,10 @@ internal sealed class ProgressCheck : Check
 {
     public override IEnumerable<Failure> Unsettled(Cluster cluster)
     {
-        foreach (VolumeRecord volume in cluster.State.Volumes.Where(one => !IsBeyondHelp(cluster, one)))
+        foreach (VolumeRecord volume in cluster.State.Volumes)
         {
-            if ((NeedOfOperator(cluster, volume) ?? WorkLeft(cluster, volume)) is { } what)
+            string? need = IsBeyondHelp(cluster, volume) ? null : NeedOfOperator(cluster, volume);
+            if ((need ?? WorkLeft(cluster, volume)) is { } what)
             {
                 yield return new Failure(what, $"volume {volume.Name}");
             }
@@ -89,7 +90,8 @@ internal sealed class ProgressCheck : Check
         ModelReplica[] group = CopyCheck.GroupOf(cluster, volume);
         volume = volume.WithFindingOf(cluster.Daemons.Select(one => one.Volumes.Find(volume.Name)?.Report())
             .FirstOrDefault(report => report is not null));
-        bool canWork = HasQuorum(cluster, volume) && volume.IsComplete && !volume.ImageDamage().Any() &&
+        bool canWork = !IsBeyondHelp(cluster, volume) &&
+            HasQuorum(cluster, volume) && volume.IsComplete && !volume.ImageDamage().Any() &&
             (volume.Attachment is not null ||
                 group.Any(one => !one.Disk.IsLost && cluster.State.Node(one.Disk.Host.Id)!.TakesData));
         int surplus = group.Length - (volume.Policies.Goal?.Replicas ?? group.Length);

@@ -152,7 +152,7 @@ internal sealed class Cluster
         switch (command)
         {
             case CreateVolume create:
-                Truths[create.Id] = new VolumeTruth(World) { IsOpen = create.Original is not null };
+                Truths[create.Id] = new VolumeTruth { IsOpen = create.Original is not null };
                 break;
             case AcceptLoss loss:
                 Truths[State.Volume(loss.Volume)!.Id].IsOpen = true;

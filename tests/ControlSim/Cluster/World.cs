@@ -50,6 +50,8 @@ internal sealed class World
     /// <summary>Until then, a fault may keep a correct node from knowing the present.</summary>
     public long ConfusedUntilMs { get; set; }
 
+    public long ConfusedSinceMs { get; set; }
+
     /// <summary>How many faults last, or wait for their moment.</summary>
     public int Faults { get; set; }
 

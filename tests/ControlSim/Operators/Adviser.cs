@@ -5,6 +5,15 @@ namespace Ublk.ControlSim;
 /// <summary>The operator who types what 'volume explain' advises, in a finding's command or text.</summary>
 internal static partial class Adviser
 {
+    // Advice whose condition may not hold, that needs keys or files, or that the checks' own remedies give.
+    private static readonly string[] s_passedOver =
+    [
+        "volume accept-loss", "node join", "node remove", "node clean", "node maintain", "node uncordon",
+        "job cancel", "token create", "upgrade plan", "cluster set", "backup schedule", "backup run",
+        "backup verify", "snapshot rollback", "snapshot delete", "snapshot schedule", "standby promote",
+        "standby delete", "standby create", "standby set",
+    ];
+
     public static async Task FollowAsync(Step step)
     {
         Explanation explanation = await step.World.Check<HealthCheck>().ExplainAsync(step);
@@ -58,7 +67,9 @@ internal static partial class Adviser
             ["node", "maintain", var name, "--end"] => step.CallAsync(NodeApi.EndMaintenance.For(name)),
             ["node", "join", .., "--replaces", var name] when IsLost(step, name) =>
                 NodeVerbs.JoinAsync(step, name),
-            _ => throw new CommandException(ExitCode.Usage, "this advice changes nothing, or does not apply"),
+            _ when s_passedOver.Contains(string.Join(' ', words.Take(2)), StringComparer.Ordinal) =>
+                throw new CommandException(ExitCode.Usage, "this advice does not apply"),
+            _ => throw new NotSupportedException($"nobody types the advice '{string.Join(' ', words)}'"),
         };
     }
 

@@ -71,6 +71,7 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
         (Cluster cluster, World world) = (target.Host.Cluster, WorldOf(target));
         if (Delays)
         {
+            world.ConfusedSinceMs = world.NowMs < world.ConfusedUntilMs ? world.ConfusedSinceMs : world.NowMs;
             world.ConfusedUntilMs = Math.Max(world.ConfusedUntilMs, world.NowMs + lastsMs + 5000);
         }
 

@@ -52,13 +52,20 @@ internal static class NodeVerbs
     // Only a wide volume outlives two losses, after which its two rebuilds compete.
     private static async Task LoseTwoAsync(Step step)
     {
+        for (int nodes = step.State.Nodes.Count(node => node.TakesReplicas); nodes < 5; nodes++)
+        {
+            await JoinAsync(step, replaces: null);
+        }
+
         VolumeView wide = await step.CallAsync(
             VolumeApi.CreateVolume,
             new() { Name = VolumeVerbs.FreeName(step), SizeBytes = 4 * Block.Bytes, Replicas = 5 });
         step.Volume = step.Random.Pick(step.State.Volumes.Where(one => one.Id == wide.Id));
         ModelDisk[] disks = [.. step.Volume.Replicas.Select(step.Cluster.DiskOf)];
+        await AddDiskAsync(step, disks[1].Host.Disks[1]);
         await Fault.Named("lose node").RunAsync(disks[0], lastsMs: 0);
-        await Fault.Named("lose disk").RunAsync(step.Random.Pick(disks), lastsMs: 0);
+        await step.World.Time.DelayAsync(step.Random.Next(5000));
+        await Fault.Named("lose disk").RunAsync(disks[1], lastsMs: 0);
     }
 
     private static async Task DrainAsync(Step step)

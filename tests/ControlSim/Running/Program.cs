@@ -86,7 +86,7 @@ internal sealed class Program(string[] args)
             .TakeWhile(_ => end is null || UsedSeconds < end);
     }
 
-    // A history counts only if it passes without the mistake.
+    // A history counts only if a check fails, and not without the mistake.
     private async Task<bool> SearchAsync(string subject, string mistake)
     {
         double began = UsedSeconds;
@@ -96,7 +96,8 @@ internal sealed class Program(string[] args)
             AppContext.SetData("mistake", mistake);
             Failure? failure = (await History.RunAsync(seed, Print)).Failure;
             AppContext.SetData("mistake", null);
-            if (failure is not null && (await History.RunAsync(seed, print: null)).Failure is null)
+            if (failure?.Check.StartsWith("defect", StringComparison.Ordinal) == false &&
+                (await History.RunAsync(seed, print: null)).Failure is null)
             {
                 Console.WriteLine($"{mistake}: seed {seed}, {UsedSeconds - began:F1} s, {failure.Check}");
                 return true;

@@ -1,21 +1,15 @@
 namespace Ublk.ControlSim;
 
 /// <summary>The writes that a volume has acknowledged.</summary>
-internal sealed class VolumeTruth(World world)
+internal sealed class VolumeTruth
 {
     /// <summary>Of each block; 0 for zeros.</summary>
     public long[] Stamps { get; } = new long[Block.Most];
 
-    public List<(long AtMs, int Block, long Stamp)> History { get; } = [];
-
     /// <summary>Whether its next writer decides what it holds: it is a clone, or has lost writes.</summary>
     public bool IsOpen { get; set; }
 
-    public void Write(int block, long stamp)
-    {
-        Stamps[block] = stamp;
-        History.Add((world.NowMs, block, stamp));
-    }
+    public void Write(int block, long stamp) => Stamps[block] = stamp;
 
     public void Adopt(ModelReplica replica)
     {
