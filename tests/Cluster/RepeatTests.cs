@@ -144,8 +144,8 @@ public sealed class RepeatTests
         await RepeatAsync(
             one, other, $"access create desk --role read --if-not-exists --output {one.Run}/desk.json");
         await RepeatAsync(one, other, "access revoke desk --if-exists");
-        Outcome scrub = (await one.TypeAsync("volume scrub web --json")).Done();
-        await RepeatAsync(one, other, $"job cancel {scrub.Json.GetProperty("id")}", isNeeded: false);
+        Outcome job = (await one.TypeAsync("job list --json")).Done();
+        await RepeatAsync(one, other, $"job cancel {job.Json[0].GetProperty("id")}", isNeeded: false);
         await RepeatAsync(one, other, "log level debug --node gamma");
         await RepeatAsync(one, other, "drill stop --wait", isNeeded: false);
         await AlwaysAsync(one, "drill stop --all");
