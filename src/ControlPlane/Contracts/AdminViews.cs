@@ -53,8 +53,10 @@ internal sealed record ReplicaView
     public bool IsWell() =>
         this is { Stage: ReplicaStage.InSync } or { Stage: ReplicaStage.Open, Problem: null };
 
-    /// <summary>Whether its node answers, and it has every write and no known damage.</summary>
-    public bool IsSound() => IsWell() && this is { MissingRegions: 0, Damage: null };
+    /// <summary>Whether its node answers, and it has every write.</summary>
+    public bool IsWhole() => IsWell() && MissingRegions == 0;
+
+    public bool IsSound() => IsWhole() && Damage is null;
 
     /// <summary>Whether it votes, or will again when it is back.</summary>
     public bool IsWanted() => Decides || IsExcluded == true;

@@ -179,7 +179,8 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
 
     public static VolumeRecord NewestOf(VolumeRecord volume, ClusterState state) =>
         state.Volume(volume.Name) is { } now && now.Id == volume.Id ? now
-        : throw new CommandException(ExitCode.NotFound, $"volume {volume.Name} was deleted meanwhile");
+        : throw new CommandException(
+            ExitCode.NotFound, $"volume {volume.Name} was deleted meanwhile, or renamed");
 
     /// <inheritdoc cref="IRpcClient.AskAsync"/>
     public Task<TResponse> AskAsync<TRequest, TResponse>(

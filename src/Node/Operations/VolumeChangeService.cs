@@ -249,8 +249,7 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
         {
             NodeRecord to = observed.State.Node(
                 observed.ReportOf(before.Node) is null ? plan.Kept[0].Node : before.Node)!;
-            _ = await cluster.AskAsync(
-                to.Id, NodeRpcs.Attach, cluster.PeerRequestFor(volume, before, to), cancellationToken);
+            await cluster.AttachAsync(to, cluster.PeerRequestFor(volume, before, to), cancellationToken);
         }
 
         await InForceAsync(record);
@@ -272,7 +271,8 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
                 continue;
             }
 
-            string? problem = GroupChange.Next(volume, now => now with { WriteQuorum = quorum }, out var step);
+            string? problem =
+                GroupChange.Next(volume, now => now with { WriteQuorum = quorum }, out var step);
             if (problem is not null)
             {
                 throw new CommandException(ExitCode.Busy, problem);

@@ -293,7 +293,7 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
 
     private ReplicaView ViewOf(ReplicaRecord replica) => goal.Observed.ViewOf(_volume, replica);
 
-    private bool IsWhole(ReplicaRecord replica) => (ViewOf(replica) with { Damage = null }).IsSound();
+    private bool IsWhole(ReplicaRecord replica) => ViewOf(replica).IsWhole();
 
     private bool IsAway(ReplicaRecord replica) => ViewOf(replica).Stage switch
     {

@@ -141,7 +141,7 @@ internal sealed class RollbackService(
             return await snapshots.CreateUnusedAsync(
                 new() { Volumes = volumes, Name = name }, cancellationToken);
         }
-        catch (CommandException failure)
+        catch (CommandException failure) when (failure.Code != ExitCode.NotFound)
         {
             throw new CommandException(failure.Code,
                 "nothing was rolled back, because the present contents cannot be kept: " +

@@ -142,7 +142,8 @@ internal sealed class StandbySites(
         try
         {
             var request = new ReadingRequest { Volume = volume.Name, Snapshot = point.Name };
-            await snapshots.CloseReadingAsync((await snapshots.OpenReadingAsync(request, ended)).Id, ended);
+            await snapshots.CloseReadingAsync((await snapshots.OpenReadingAsync(request, ended)).Id, ended)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
         catch (CommandException) when (State.StandbyOf(volume.Id) is { IsReceiving: false })
         {

@@ -67,7 +67,8 @@ internal static class CatchUpPlan
     public static Decision? Reserve(Goal goal, ReplicaRecord[] lagging)
     {
         (CopyBudget budget, NodeRecord sender) = (goal.Round.Budget, goal.Host());
-        if (!budget.MaySend(sender) || !lagging.All(one => budget.MayReceive(one.Node, one.Disk)))
+        if (!budget.MaySend(goal.Memory, sender) ||
+            !lagging.All(one => budget.MayReceive(goal.Memory, one.Node, one.Disk)))
         {
             return CopyPlacement.NoSlot;
         }

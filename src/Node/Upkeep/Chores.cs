@@ -33,12 +33,13 @@ internal sealed class Chores(ControlOptions options)
     /// <summary>For each volume that may need work, by its ID.</summary>
     public Dictionary<string, GoalMemory> Memories { get; private set; } = new(StringComparer.Ordinal);
 
-    /// <summary>The kind of event that tells of a decision; empty for none.</summary>
-    public static string EventOf(Decision decision) => decision switch
+    /// <summary>A note without a kind is no event.</summary>
+    public static ControlNote NoteOf(Decision decision, string volume) => decision switch
     {
-        End => "control-failed",
-        _ when decision.Text.StartsWith("the rebuild", StringComparison.Ordinal) => "rebuild-waits",
-        _ => "",
+        End => new ControlNote("control-failed", volume, decision.Text),
+        _ when decision.Text.StartsWith("the rebuild", StringComparison.Ordinal) =>
+            new ControlNote("rebuild-waits", volume, decision.Text),
+        _ => new("", volume, decision.Text),
     };
 
     public void Collect(UpkeepFacts facts, List<DueStep> steps)
@@ -109,7 +110,8 @@ internal sealed class Chores(ControlOptions options)
         if (volume.IsChanging)
         {
             long limitMs = knowsAllWork ? Leftovers.AbandonedMs : Leftovers.UnknownJobMs;
-            bool isAbandoned = unfinishedMs >= limitMs && !goal.Steps.Any(one => one.Step.ChangesGroup);
+            bool isAbandoned = unfinishedMs >= limitMs && !goal.Steps.Any(one => one.Step.ChangesGroup) &&
+                (volume.Attachment is not null || unchangedMs >= Goal.GoneMs);
             return mayWork && isAbandoned ? Begin(goal, JobRecord.Finish(volume)) : null;
         }
 

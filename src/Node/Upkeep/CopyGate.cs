@@ -57,7 +57,8 @@ internal static class CopyGate
             return !goal.HasHeld($"configuration {now.Number}", true, Goal.GoneMs) || goal.IsResyncing()
                 ? new Progress("bringing the new configuration into force")
                 : new Wait(
-                    $"the change of its replicas does not come into force; {goal.SeeExplain}",
+                    "the change of its replicas does not come into force, and cancelling will not undo it; " +
+                    goal.SeeExplain,
                     goal.Round.Options.PatienceMs);
         }
 
@@ -116,10 +117,10 @@ internal static class CopyGate
         int now = goal.Observed.SoundIn(goal.Volume, goal.Volume.WholeGroup);
         int then = goal.Observed.SoundIn(goal.Volume, after);
 
-        // The replica that leaves may only be restarting, so its absence excuses no unsound successor.
+        // The replica that leaves may only be restarting, so its absence excuses no incomplete successor.
         bool lacksSuccessor = !isRebuild && leaving is not null &&
             after.Replicas.Except(goal.Volume.WholeGroup.Replicas)
-                .Any(fresh => goal.Observed.SoundIn(goal.Volume, new([fresh], 1)) == 0);
+                .Any(fresh => !goal.Observed.ReplicasOf(goal.Volume).First(one => one.Id == fresh).IsWhole());
         if (then >= Math.Min(now, after.Replicas.Count) && !lacksSuccessor)
         {
             return null;

@@ -8,14 +8,16 @@ namespace Ublk.Node.Upkeep;
 /// <summary>Places a new replica where the budget has a slot for its copy.</summary>
 internal static class CopyPlacement
 {
-    public static Wait NoSlot { get; } = new("other replicas are being copied first", LimitMs: null);
+    public static Wait NoSlot { get; } = new(
+        "other replicas are being copied first (see 'qublk job list' and the setting 'rebuild-slots')",
+        LimitMs: null);
 
     /// <summary>Takes the slots and returns null, or says why there is no place now.</summary>
     public static Decision? Reserve(Goal goal, JobStep step, bool isAutomatic, out CopyTarget target)
     {
         target = default;
         (CopyBudget budget, NodeRecord sender) = (goal.Round.Budget, goal.Host());
-        if (!budget.MaySend(sender))
+        if (!budget.MaySend(goal.Memory, sender))
         {
             return NoSlot;
         }
@@ -35,12 +37,13 @@ internal static class CopyPlacement
         }
 
         // Speed is not worth a failure domain, or the replica's place on its node.
-        if (!budget.MayReceive(target.Node, target.Disk))
+        if (!budget.MayReceive(goal.Memory, target.Node, target.Disk))
         {
             uint best = target.Node;
             ReplicaPlacement idle =
-                Without((node, disk) => HasFailed(node, disk) || !budget.MayReceive(node, disk));
-            if (idle.TryChoose(out target) is not null || !budget.MayReceive(target.Node, target.Disk) ||
+                Without((node, disk) => HasFailed(node, disk) || !budget.MayReceive(goal.Memory, node, disk));
+            if (idle.TryChoose(out target) is not null ||
+                !budget.MayReceive(goal.Memory, target.Node, target.Disk) ||
                 !idle.IsAsGood(target.Node, best))
             {
                 return NoSlot;

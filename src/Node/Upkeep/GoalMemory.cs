@@ -34,6 +34,9 @@ internal sealed class GoalMemory
 
     public bool IsActing { get; set; }
 
+    /// <summary>Whether its volume lacks a sound replica.</summary>
+    public bool IsRepair { get; set; }
+
     public bool HadWriter { get; set; }
 
     /// <summary>The number of the learner that a job has worked on, and not given up.</summary>

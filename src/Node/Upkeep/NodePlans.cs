@@ -40,7 +40,8 @@ internal static class NodePlans
                 operations.Cluster.DetachAsync(volume.Name, temporary, isForced: true, ended));
         }
 
-        NodeRecord to = goal.State.Node(due.Step.Node ?? 0) ?? goal.Observed.NextHost(volume, from);
+        NodeRecord to = goal.State.Node(due.Step.Node ?? 0) ?? goal.Observed.NextHost(
+            volume, from, node => goal.State.Volumes.Count(one => one.Attachment?.Node == node));
         return goal.Act("move", "moving it to another node", (operations, _) =>
         {
             ClusterAccess cluster = operations.Cluster;

@@ -126,8 +126,12 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
 
     private void DecideVolume(PlanRound round, VolumeRecord volume, DueStep[] steps, Plan plan)
     {
-        Goal GoalOf(GoalMemory memory) =>
-            new(round, volume, Array.FindAll(steps, one => one.Memory.Outcome is null), memory);
+        bool isWhole = UrgencyOf(volume, round.Observed).IsWhole;
+        Goal GoalOf(GoalMemory memory)
+        {
+            memory.IsRepair = !isWhole;
+            return new(round, volume, Array.FindAll(steps, one => one.Memory.Outcome is null), memory);
+        }
 
         // A job that has just begun takes over the slot that was reserved for it.
         GoalMemory chores = _chores.Memories[volume.Id];
@@ -156,7 +160,7 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
 
         if (chores.Last is Wait or End)
         {
-            plan.Notes.Add(new(Chores.EventOf(chores.Last), volume.Name, chores.Last.Text));
+            plan.Notes.Add(Chores.NoteOf(chores.Last, volume.Name));
         }
 
         plan.Notes.AddRange(steps.Where(one => one.Memory is { Outcome: null, Last: not null }).Select(

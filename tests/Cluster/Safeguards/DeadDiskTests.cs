@@ -1,3 +1,4 @@
+using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
@@ -48,7 +49,14 @@ public sealed class DeadDiskTests
         // One replica of this volume is a write quorum, so its return would not be harmless.
         (await alpha.AskAsync("volume", "accept-loss", "loose", "--keep", "alpha", "--yes"))
             .Refused(2, "never return", "--is-off beta");
-        await alpha.DoAsync("volume", "accept-loss", "db", "--keep", "alpha", "--yes");
+
+        // The command is refused until the writer's lease has ended.
+        string[] accept = ["volume", "accept-loss", "db", "--keep", "alpha", "--yes"];
+        Outcome accepted = null!;
+        await Wait.UntilAsync(
+            async () => !(accepted = await alpha.AskAsync(accept)).Error.Contains("is still served"),
+            () => accepted.Error);
+        _ = accepted.Done();
         (await beta.FillAsync("db", 1, seed: 2)).CopyTo(bytes, 0);
 
         // Without space for another copy, the snapshot lies only beside the orphan.

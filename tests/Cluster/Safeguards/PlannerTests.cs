@@ -72,6 +72,20 @@ public sealed class PlannerTests
     });
 
     [Fact]
+    public Task TheOnlyReplicaMovesAlthoughABlockIsDamaged() => OnDisksAsync(2, "ext4", async cluster =>
+    {
+        TestNode alpha = cluster.Alpha;
+        await alpha.ServeAsync("db", "--node", "alpha", "--checksums");
+        byte[] bytes = await alpha.FillAsync("db", 2, seed: 1);
+        await alpha.DoAsync("volume", "detach", "db");
+        string old = (await cluster.ImagesAsync("db"))[0];
+        await Qublk.ToolAsync("dd", "if=/dev/urandom", $"of={old}", "count=1", "conv=notrunc,fsync");
+        await alpha.DoAsync("volume", "replace-replica", "db", "1", "--node", "beta");
+        string moved = Assert.Single(await cluster.ImagesAsync("db"));
+        AreSame(bytes[4096..], ImageFile.BytesOf(moved)[4096..bytes.Length]);
+    });
+
+    [Fact]
     public Task ACancelledScrubStops() => OnTwoHostsAsync(async cluster =>
     {
         TestNode alpha = cluster.Alpha;

@@ -51,7 +51,7 @@ public sealed class JobCommandTests
     [Theory]
     [InlineData(true, "cancelled; all stays", true)]
     [InlineData(false, "cancelled; all stays", false)]
-    [InlineData(true, "the disk is full", false)]
+    [InlineData(true, "an earlier step has failed", true)]
     public async Task CancellingSucceedsAndSaysHowTheJobEnded(bool wasRunning, string text, bool isChanged)
     {
         await using AdminHost host = await AdminHost.StartAsync();

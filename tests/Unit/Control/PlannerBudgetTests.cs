@@ -61,6 +61,17 @@ public sealed class PlannerBudgetTests
             "of volume d", Assert.Single(Decide(world, slots: 1).Actions).Act.Name, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void OneRepairRunsBesideMovesThatHaveAllSlots()
+    {
+        var budget = new CopyBudget(slots: 1);
+        budget.Take(new(), node: 2, "data", sender: 3);
+        Assert.False(budget.MayReceive(new(), 2, "data"));
+        Assert.True(budget.MayReceive(new() { IsRepair = true }, 2, "data"));
+        budget.Take(new() { IsRepair = true }, node: 2, "data", sender: 3);
+        Assert.False(budget.MayReceive(new() { IsRepair = true }, 2, "data"));
+    }
+
     private static void Add(ClusterWorld world, string name, params uint[] nodes)
     {
         string id = ClusterWorld.Id(100 + (uint)world.State.Volumes.Count);

@@ -21,7 +21,8 @@ internal sealed class ConditionMonitor(MonitoringContext services)
     private RunningNode Node => services.Host.Required;
 
     public static IAsyncDisposable Start(MonitoringContext services) =>
-        new BackgroundTask("monitor of conditions", new ConditionMonitor(services).RunAsync, services.Context);
+        new BackgroundTask(
+            "monitor of conditions", new ConditionMonitor(services).RunAsync, services.Context);
 
     private async Task RunAsync(CancellationToken ending)
     {
