@@ -16,7 +16,7 @@ public sealed class ControlHistoryTests
     private static readonly Dictionary<ControlMistake, int> s_met = new()
     {
         [ControlMistake.EpochNotCompared] = 570, [ControlMistake.RestartIsDeath] = 105,
-        [ControlMistake.SuccessorReleased] = 61,
+        [ControlMistake.SuccessorReleased] = 242, [ControlMistake.MinorityDecides] = 498349,
         [ControlMistake.WitnessChosen] = ControlHistory.FirstWithWitness + 173,
     };
 
