@@ -16,14 +16,17 @@ public sealed class ControlHistoryTests
     private static readonly Dictionary<ControlMistake, int> s_met = new()
     {
         [ControlMistake.EpochNotCompared] = 570, [ControlMistake.RestartIsDeath] = 105,
-        [ControlMistake.SuccessorReleased] = 242, [ControlMistake.MinorityDecides] = 498349,
+        [ControlMistake.SuccessorReleased] = 242,
         [ControlMistake.WitnessChosen] = ControlHistory.FirstWithWitness + 173,
     };
 
     // Mistakes that hundreds of histories may miss; ClusterControllerTests covers them. They are searched for
     // only if QUBLK_CONTROL_MISTAKES is set.
     private static readonly ControlMistake[] s_rare =
-        [ControlMistake.StandstillIgnored, ControlMistake.SilentNodeChosen, ControlMistake.NeverTriedAgain];
+    [
+        ControlMistake.StandstillIgnored, ControlMistake.SilentNodeChosen, ControlMistake.NeverTriedAgain,
+        ControlMistake.MinorityDecides,
+    ];
 
     [Fact]
     public void NoHistoryEndsInHarm()
