@@ -63,7 +63,9 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
         while (true)
         {
             Task changed = Changed;
-            JobRecord job = Required(id);
+
+            // Another node may have given the number of a local job to a recorded one.
+            JobRecord job = _local.Jobs.FirstOrDefault(own => own.Id == id && version > 0) ?? Required(id);
             JobView view = ViewOf(job, await ProgressAsync(job, cancellationToken));
             if (view.Version != version || !job.IsRunning || time.GetElapsedTime(start) > s_waitLimit)
             {

@@ -178,6 +178,17 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
 
     private Decision Vote()
     {
+        // An exclusion during this change would forget the excluded replicas, so their number is stored.
+        if (_volume is { Wanted: { } whole, Policies.Goal: null } && _fresh is not null &&
+            _volume.Configuration.HasVoter(_step.Leaving?.Id ?? 0) &&
+            goal.State.Level >= ClusterRules.PoliciesLevel)
+        {
+            VolumePolicies kept =
+                _volume.Policies with { Goal = new(whole.Replicas.Count, whole.WriteQuorum) };
+            return goal.Execute(
+                "number", "storing its number", new SetPolicies(_volume.Name, _volume.Version, kept));
+        }
+
         uint[] voters = [.. _volume.Replicas
             .Where(one => one == _fresh || (Group.Replicas.Contains(one.Id) && one.Id != _step.Leaving?.Id))
             .Select(one => one.Id).Order()];

@@ -83,14 +83,21 @@ internal sealed class RollbackService(
             one => $"{SnapshotRules.Mark(one.Mark).Volume}" == part.Restore.Source.Volume) is { } kept
             ? new(part.Restore with { Undo = kept.Name }, SnapshotRules.Mark(kept.Mark).Epoch) : part;
 
+        // After another rollback, the undo snapshot may be the only one with the former contents.
+        bool IsOnlyRollback(Rollback part) =>
+            _cluster.Metadata.State.VolumeWithId(part.Restore.Source.Volume) is { Restore: null } now &&
+            now.Restored?.Any(span => span.Epoch >= part.Restore.FirstEpoch) != true;
+
         try
         {
             _ = await _cluster.ExecuteAsync(new BeginRollback([.. parts.Select(WithUndo)]), default);
         }
-        catch (CommandException)
+        catch (CommandException) when (Array.TrueForAll(parts, IsOnlyRollback))
         {
-            await Task.WhenAll(
-                undo.Select(one => snapshots.DeleteSnapshotAsync(one.Volume, one.Name, default)))
+            await Task.WhenAll(undo
+                .Where(one => _cluster.Metadata.State.Volume(one.Volume)?.Snapshot(one.Name)?.TakenAt ==
+                    one.TakenAt)
+                .Select(one => snapshots.DeleteSnapshotAsync(one.Volume, one.Name, default)))
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }

@@ -40,7 +40,7 @@ internal static class SnapshotPlans
                 ? ExitCode.Failure : ExitCode.BadImage);
         }
 
-        Decision decision = goal.NeedWriter() ?? goal.Ask(
+        Decision decision = goal.NeedWriter() ?? goal.NeedQuorum() ?? goal.Ask(
             "restore", $"writing what differs from snapshot {restore.Title}",
             (cluster, ended) => ContinueAsync(cluster, volume, ended), out double part, _ => false)! with
         {

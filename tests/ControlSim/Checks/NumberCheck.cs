@@ -29,7 +29,9 @@ internal sealed class NumberCheck(World world) : Check
 
             if (volume.Policies.Goal is { } goal)
             {
-                Allow(volume, goal.Replicas);
+                // An exclusion may forget replicas. The check of progress demands that the goal brings them
+                // back.
+                Allow(volume, command is ExcludeReplicas ? count : goal.Replicas);
             }
 
             if (command

@@ -104,7 +104,10 @@ internal sealed class History(World world, Profile profile)
             }
         }
 
-        _ = await StepIn(cluster).TryAsync(profile.PrepareAsync);
+        // A job that it waits for may need an operator, who comes only later.
+        _commands.Add(("preparation", StepIn(cluster).TryAsync(profile.PrepareAsync)));
+        world.Watch(_commands[^1].Work);
+        _ = await Task.WhenAny(_commands[^1].Work, world.Time.DelayAsync(60_000));
     }
 
     private async Task GiveAsync(Verb verb, Step step)

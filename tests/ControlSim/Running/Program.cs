@@ -7,7 +7,7 @@ namespace Ublk.ControlSim;
 /// <summary>The program behind 'eng/sim --control', which describes and checks the options.</summary>
 internal sealed class Program(string[] args)
 {
-    private const int TracesOfCheck = 4;
+    private const int TracesOfCheck = 20;
 
     private static double UsedSeconds => Environment.CpuUsage.TotalTime.TotalSeconds;
 

@@ -107,9 +107,14 @@ internal static class SnapshotVerbs
         string name = AnySnapshot(step).Name;
         int Count(VolumeRecord volume) => volume.Snapshots.Count(one => one.Name == name);
         _ = step.World.Check<SnapshotCheck>().Unwanted.Add(name);
+
+        // After two creations at once, the name means the newer snapshot, which may not be recorded.
+        int Twins() => step.Cluster.Hosts.SelectMany(host => host.Disks).SelectMany(disk => disk.Images)
+            .Count(image => image.Kept?.Record.Name == name && step.State.Snapshot(image.Kept.Key) is null);
+        int twins = Twins();
         return step.ChangeAsync(
             SnapshotApi.DeleteSnapshot.For(step.Name, name), Nothing.Value,
-            now => Count(now) < Count(step.Volume));
+            now => Count(now) < Count(step.Volume) || Twins() < twins);
     }
 
     private static async Task ReadAsync(Step step)
@@ -156,6 +161,7 @@ internal static class SnapshotVerbs
         }
         catch (CommandException refusal) when (refusal.Message.Contains("was attached after") &&
             step.World.Check<SnapshotCheck>().LastFaultMs == 0 &&
+            !step.World.Reached.Contains(VolumeApi.MoveVolume.Name) &&
             !Records().Any(one => VolumeVerbs.IsUsed(one) || !one.IsComplete))
         {
             step.World.Fail("reader taken for a user", refusal.Message);

@@ -74,6 +74,19 @@ internal sealed class StandbyCheck(World world) : Check
         }
     }
 
+    // If a full disk has taken the snapshot of its own writes, a standby waits until that is deleted.
+    public override async Task RemedyAsync(Step step)
+    {
+        foreach (VolumeRecord volume in step.State.Volumes)
+        {
+            if (volume.Snapshot(step.State.StandbyOf(volume.Id)?.Diverged ?? "") is { Copies: [] } lost)
+            {
+                _ = world.Check<SnapshotCheck>().Unwanted.Add(lost.Name);
+                _ = await step.CallAsync(SnapshotApi.DeleteSnapshot.For(volume.Name, lost.Name));
+            }
+        }
+    }
+
     public override IEnumerable<Failure> Unsettled(Cluster cluster) =>
         from standby in cluster.State.Standbys
         let receivedAtMs = _receivedAtMs.GetValueOrDefault(standby.Members[0].Volume)
