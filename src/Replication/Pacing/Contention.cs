@@ -11,7 +11,7 @@ public sealed class Contention(bool isPaced = true)
     internal const long MaxPauseNs = 20_000_000;
 
     /// <summary>Reads and writes that all background copies together may have on a disk in use.</summary>
-    internal const int CopiesAtOnce = 2;
+    internal const int CopiesAtOnce = 3;
 
     /// <summary>A disk is in use for this long after a host's read or write.</summary>
     internal const long InUseNs = 1_000_000_000;

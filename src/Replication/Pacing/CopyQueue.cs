@@ -9,7 +9,7 @@ namespace Ublk.Replication.Pacing;
 internal sealed class CopyQueue<T>(Contention disk, Action<T> start)
 {
     /// <summary>The longest wait: a replica whose operations hang must not stop the other copies.</summary>
-    internal const long MaxWaitNs = 10_000_000_000;
+    internal const long MaxWaitNs = 5_000_000_000;
 
     private readonly Queue<(T Operation, long Ticket, long AddedAt)> _held = new();
     private int _tickets;
