@@ -288,17 +288,22 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         _ = await cluster.NewestAsync(cancellationToken);
     }
 
-    // The nodes would delete their copies by themselves, but the room is to be free when this returns.
+    // The nodes would delete their copies by themselves, but the space is to be free when this returns.
     private async Task DeleteAsync(
         string volume, string name, bool sparesRead, CancellationToken cancellationToken)
     {
-        FoundSnapshot found = await FindAsync(volume, name, cancellationToken);
+        SnapshotInventory inventory = await SnapshotInventory.OfAsync(cluster, volume, cancellationToken);
+        FoundSnapshot found = inventory.Required(volume, name);
         if (sparesRead && found.Copies.Any(copy => copy.Stored.IsRead))
         {
             throw new CommandException(ExitCode.Busy, $"snapshot {found.Title} is being read");
         }
 
-        if (found.IsRecorded)
+        // Only a leader knows whether a record names a further copy on a silent node.
+        bool isRecorded = found.IsRecorded ||
+            (inventory is { Unanswered: [_, ..], Cluster.State.Level: >= ClusterRules.SnapshotsLevel } &&
+                (await cluster.Metadata.ReadAsync(cancellationToken)).Snapshot(found.Key) is not null);
+        if (isRecorded)
         {
             _ = await cluster.ExecuteAsync(new DeleteSnapshot(found.Key), cancellationToken);
         }
@@ -306,8 +311,7 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         await ((Task)Task.WhenAll(found.Copies.Select(copy => cluster.Node.Rpcs.AskAsync(
             copy.Node, SnapshotRpcs.Delete, new PeerDeleteRequest(copy.Stored.Id, sparesRead),
             cancellationToken))))
-            .ConfigureAwait(
-                found.IsRecorded ? ConfigureAwaitOptions.SuppressThrowing : ConfigureAwaitOptions.None);
+            .ConfigureAwait(isRecorded ? ConfigureAwaitOptions.SuppressThrowing : ConfigureAwaitOptions.None);
     }
 
     private async Task<FoundSnapshot> FindAsync(
