@@ -25,6 +25,7 @@ internal sealed class HistoryRunner
     private long _done;
     private long _secondLosses;
     private long _snapshots;
+    private long _holesSkipped;
     private long _excluding;
     private long _imagesRefused;
     private long _ringsCutOff;
@@ -94,6 +95,7 @@ internal sealed class HistoryRunner
             _fingerprint += history.Fingerprint;
             _secondLosses += history.HasSecondLoss ? 1 : 0;
             _snapshots += history.Snapshots;
+            _holesSkipped += history.HolesSkipped;
             _excluding += history.Exclusions > 0 ? 1 : 0;
             _imagesRefused += history.ImagesRefused;
             _ringsCutOff += history.RingsCutOff;
@@ -146,6 +148,7 @@ internal sealed class HistoryRunner
         Console.WriteLine(
             $"{_done} histories from seed {_first}, {_secondLosses} with a second loss, " +
             $"{_excluding} with an exclusion, {_snapshots} snapshots, {_imagesRefused} lost images, " +
+            $"{_holesSkipped} holes that no resync copied, " +
             $"{_ringsCutOff} crashes during a move to a longer ring, " +
             $"{_lossesTold} losses of unflushed writes, {_failed} failed, in " +
             $"{time.TotalSeconds:F1} s ({perMinute:F0} a minute), fingerprint {_fingerprint:x16}");

@@ -16,6 +16,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
     // They are searched for only if named.
     private static readonly Mistake[] s_unseen =
     [
+        Mistake.HoleOfSourceTrusted, Mistake.HoleNotSynced, Mistake.HoleNotCommitted, Mistake.HoleHidesWrite,
         Mistake.FollowerForgets,
         Mistake.FormerAnswersCount, Mistake.AppliedTwice, Mistake.AppliedClaimedAfterPowerLoss,
         Mistake.VoidForgotten, Mistake.NotVoided, Mistake.VoidedClaimsCount, Mistake.NoGap,

@@ -33,6 +33,9 @@ internal readonly record struct SimulatedHistory(
     ulong Fingerprint, bool HasSecondLoss, int Snapshots, int Exclusions, int Batches, int ImagesRefused,
     int LossesTold, int RingsCutOff)
 {
+    /// <inheritdoc cref="ClusterWorld.HolesSkipped"/>
+    public int HolesSkipped { get; init; }
+
     /// <summary>Runs the history of a seed.</summary>
     /// <param name="pools">Memory; may be used by one history at a time.</param>
     /// <exception cref="Judge.HistoryException">A guarantee was violated.</exception>

@@ -103,6 +103,11 @@ internal sealed partial record SimulationOptions
     /// <summary>Whether a lost disk is only a lost image. Like batches, only above a million.</summary>
     public bool LosesImages => Seed > 1_000_000 && Seed % 3 != 0;
 
+    /// <summary>
+    /// Whether the host often empties regions, and new replicas miss all regions. Also only above a million.
+    /// </summary>
+    public bool IsThin => Seed > 1_000_000 && Seed % 11 < 4;
+
     /// <summary>Operations of the write window.</summary>
     public int WindowOperations { get; init; } = 256;
 

@@ -1,3 +1,4 @@
+using Ublk.Replication.Store;
 using Ublk.Tests.Simulation.World;
 using Ublk.Wire.Blocks;
 
@@ -21,6 +22,9 @@ internal sealed class WorkloadGenerator(WorkloadOptions options, int blockBytes,
     private int _hotSpot = -1;
     private int _lastBlock;
     private int _lastCount = 1;
+
+    /// <summary>Whether it uses only the start of each region, and often discards all of that.</summary>
+    public bool IsThin { get; init; }
 
     /// <summary>Requests so far.</summary>
     public int Count { get; private set; }
@@ -48,7 +52,17 @@ internal sealed class WorkloadGenerator(WorkloadOptions options, int blockBytes,
         _lastBlock = block;
         _lastCount = count;
         bool isDurable = operation != BlockOperation.Read && random.Chance(options.DurablePermille);
-        return new PlannedRequest(operation, isDurable, block, count, pause);
+        var request = new PlannedRequest(operation, isDurable, block, count, pause);
+        return IsThin ? Thinned(request) : request;
+    }
+
+    private PlannedRequest Thinned(PlannedRequest request)
+    {
+        int used = (16 << 10) / blockBytes, within = request.Block % used;
+        int start = request.Block - request.Block % (StoreFormat.RegionBytes / blockBytes);
+        return request.Operation != BlockOperation.Read && random.Chance(450)
+            ? request with { Operation = BlockOperation.Discard, Block = start, Count = used }
+            : request with { Block = start + within, Count = Math.Min(request.Count, used - within) };
     }
 
     private BlockOperation Operation()

@@ -130,6 +130,9 @@ internal sealed record PlaceReport(
     /// <summary>Number of 1 MiB regions that it is missing; null if it is not resyncing.</summary>
     public long? MissingRegions { get; init; }
 
+    /// <summary>Regions that its resync has skipped as holes; null also from an older release.</summary>
+    public long? SkippedRegions { get; init; }
+
     /// <summary>Recent resync rate in bytes per second; null if unknown.</summary>
     public long? CopiedBytesPerSecond { get; init; }
 }

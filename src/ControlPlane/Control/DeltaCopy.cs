@@ -39,6 +39,9 @@ internal sealed class DeltaCopy(IDeltaSource source, IRestoredVolume volume, int
     // One for each connection that a client keeps.
     private const int BatchesAtOnce = 16;
 
+    // Beyond this, the changes may be mostly discards, and are worth a list of all the source's data.
+    private const long ManyChangesBytes = 1L << 30;
+
     /// <summary>Where the volume may differ from the cut.</summary>
     /// <param name="otherMark">The source's mark of a common point; null for none.</param>
     /// <param name="changed">What has changed in the volume since that point; null if unknown.</param>
@@ -49,14 +52,18 @@ internal sealed class DeltaCopy(IDeltaSource source, IRestoredVolume volume, int
     {
         IReadOnlyList<ByteRange>? theirs =
             otherMark is null || changed is null ? null : await source.RangesAsync(otherMark, ended);
-        IReadOnlyList<ByteRange> own = theirs is null ? await data() : changed!;
+        bool isIncrement = theirs is not null;
+        IReadOnlyList<ByteRange> own = isIncrement ? changed! : await data();
         theirs ??= await source.RangesAsync(since: null, ended);
 
         // The other cluster is not trusted.
-        return theirs?.All(range => range.EndBytes <= source.SizeBytes &&
+        List<ByteRange> ranges = theirs?.All(range => range.EndBytes <= source.SizeBytes &&
             (range.OffsetBytes | range.LengthBytes) % volume.BlockBytes == 0) == true
             ? DataRanges.Union(theirs, own)
             : throw new CommandException(ExitCode.Failure, "the source lists ranges that it cannot have");
+        return isIncrement && ranges.Sum(range => range.LengthBytes) > ManyChangesBytes
+            ? [.. DataRanges.Common(ranges, await RangesAsync(otherMark: null, changed: null, data, ended))]
+            : ranges;
     }
 
     /// <summary>What a run would write, and how much of it where the volume has zeros.</summary>

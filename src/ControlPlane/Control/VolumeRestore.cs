@@ -47,11 +47,18 @@ internal sealed class VolumeRestore(IFrozenImage snapshot, IRestoredVolume volum
 
     /// <summary>Where the volume may differ from the snapshot.</summary>
     /// <param name="present">
-    /// A cut of the volume by the writer that restores it, before its first write.
+    /// What the replicas list in cuts by the writer that restores the volume, before its first write. One
+    /// that was added after the snapshot cannot tell what has changed since.
     /// </param>
-    public async Task<IReadOnlyList<ByteRange>> RangesAsync(IFrozenImage present, CancellationToken ended) =>
-        await present.ChangedAsync(snapshot.Mark, ended) ??
-        DataRanges.Union(await present.DataAsync(ended), await snapshot.DataAsync(ended));
+    public async Task<IReadOnlyList<ByteRange>> RangesAsync(
+        (IReadOnlyList<ByteRange> Data, IReadOnlyList<ByteRange>? Changed)[] present, CancellationToken ended)
+    {
+        // A hole on only some replicas may be damage.
+        List<ByteRange> data =
+            DataRanges.Union(present.SelectMany(one => one.Data), await snapshot.DataAsync(ended));
+        return present.Select(one => DataRanges.Common(data, one.Changed ?? data).ToList())
+            .MinBy(ranges => ranges.Sum(range => range.LengthBytes))!;
+    }
 
     /// <summary>Returns when the ranges are durable; beyond the snapshot's size they become zeros.</summary>
     /// <param name="areDamaged">Whether they come from <see cref="DamageInAsync"/>.</param>

@@ -220,7 +220,8 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
             return new Wait($"{stall}, and is given up after {limit}", LimitMs: null);
         }
 
-        long size = _volume.Configuration.SizeBytes;
+        long holes = goal.Observed.PlaceOf(_volume, fresh)?.SkippedRegions * StoreFormat.RegionBytes ?? 0;
+        long size = Math.Max(1, _volume.Configuration.SizeBytes - holes);
         long left = Math.Min(size, view.MissingRegions * StoreFormat.RegionBytes ?? size);
         return TakingSlot(new Progress(
             $"replica {fresh.Id} is resyncing: {Sizes.Format(left)} of {Sizes.Format(size)} left")

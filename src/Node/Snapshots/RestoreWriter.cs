@@ -59,14 +59,14 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
             using var target = new RestoredVolume(
                 cluster, served, volume, state => state.VolumeWithId(volume.Id)?.Restore == volume.Restore);
             VolumeRestore restore = own.Restore = new(snapshot, target);
-
-            // A replica that was added after the snapshot cannot tell what has changed since.
-            IReadOnlyList<ByteRange>[] answers =
-                await target.AskPresentAsync(present => restore.RangesAsync(present, ending), ending);
-            await restore.RunAsync(answers.MinBy(ranges => ranges.Sum(range => range.LengthBytes))!, ending);
+            var present = await target.AskPresentAsync(
+                async cut => (await cut.DataAsync(ending), await cut.ChangedAsync(snapshot.Mark, ending)),
+                ending);
+            await restore.RunAsync(await restore.RangesAsync(present, ending), ending);
             if (volume.Restore.IsFull || volume.ImageDamage().Any())
             {
-                answers = await target.AskPresentAsync(cut => restore.DamageInAsync(cut, ending), ending);
+                IReadOnlyList<ByteRange>[] answers =
+                    await target.AskPresentAsync(cut => restore.DamageInAsync(cut, ending), ending);
                 target.Space.BeginRepair();
                 await restore.RunAsync(answers.Aggregate(DataRanges.Union), ending, areDamaged: true);
             }

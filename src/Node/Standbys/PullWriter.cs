@@ -94,7 +94,9 @@ internal sealed class PullWriter(ClusterAccess cluster, TimeProvider time, Cance
             new DistantCut(source, request.Cut, limit), target, (int)pieces * DeltaCopy.CoarseBytes);
         IReadOnlyList<ByteRange> ranges = await copy.RangesAsync(
             volume.Common?.OtherMark, (await PresentAsync()).Changed,
-            async () => (await target.AskPresentAsync(present => present.DataAsync(ended), ended))[0], ended);
+            async () => (await target.AskPresentAsync(present => present.DataAsync(ended), ended))
+                .Aggregate(DataRanges.Union),
+            ended);
 
         // The ranges are whole regions. Only if these do not fit is it worth a comparison of their blocks.
         long most = ranges.Sum(range => range.LengthBytes);

@@ -209,6 +209,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
         {
             CountsWhereWhole = place.CountsWhereWhole,
             MissingRegions = place.MissingRegions,
+            SkippedRegions = place.SkippedRegions,
             CopiedBytesPerSecond = place.CopiedBytesPerSecond,
         })],
         LacksLease = !volume.HasLease,

@@ -61,14 +61,55 @@ internal sealed partial class Admissions
         Copies.Begin();
     }
 
+    /// <inheritdoc cref="HoleSurvey.SkippedRegions"/>
+    public int SkippedAt(int place) => _joins[place]?.Survey?.SkippedRegions ?? 0;
+
+    /// <summary>Handles the reply of a source, or of a replica that was offered holes.</summary>
+    public void OnHoles(int place, RequestId id, RegionRuns holes)
+    {
+        for (int target = 0; target < _joins.Length; target++)
+        {
+            if (_joins[target] is { Survey: { } survey } join && survey.TryTake(place, id, holes))
+            {
+                EndList(target, join); // Requests may wait for regions of the offer, whole or not.
+            }
+        }
+    }
+
+    // Until C has passed the epoch's start, a survey could offer none of the regions that were discarded.
+    private void Survey()
+    {
+        foreach (Join? join in _joins)
+        {
+            if (join?.Survey is not { IsDue: true } survey ||
+                _volume!.Replicas.Committed < _promotion.FirstSequence - 1)
+            {
+                continue;
+            }
+
+            ReplicaMask sources = _volume.Replicas.Counting;
+            foreach (int place in _volume.Replicas.Counting)
+            {
+                sources = sources.Set(place, _effects.FeaturesOf(place).HasFlag(SessionFeatures.Holes));
+            }
+
+            if (!sources.IsEmpty)
+            {
+                survey.Ask(Nearest(sources));
+            }
+        }
+    }
+
     // Regions that a request waits for have a few extra copy slots.
     private RegionCopy? NextCopy(int underWay)
     {
+        Survey();
         int usual = RegionsNow(underWay);
-        RegionCopy? copy = underWay < usual + WantedAtOnce ? NextCopy(backlog => backlog.TakeWanted()) : null;
+        RegionCopy? copy =
+            underWay < usual + WantedAtOnce ? NextCopy(join => join.Backlog!.TakeWanted()) : null;
         if (copy is null && underWay < usual && Now >= _nextUsual)
         {
-            copy = NextCopy(backlog => backlog.TakeNext());
+            copy = NextCopy(join => join.Backlog!.TakeNext(join.Survey?.Frontier ?? int.MaxValue));
             _nextUsual = _options.CopyIntervalNs == 0 || copy is null
                 ? _nextUsual : Now + _options.CopyIntervalNs;
         }
@@ -76,7 +117,7 @@ internal sealed partial class Admissions
         return copy;
     }
 
-    private RegionCopy? NextCopy(Func<CopyBacklog, int> take)
+    private RegionCopy? NextCopy(Func<Join, int> take)
     {
         for (int turn = 0; turn < _joins.Length; turn++)
         {
@@ -86,7 +127,7 @@ internal sealed partial class Admissions
                 continue;
             }
 
-            for (int tries = 0; tries < WantedAtOnce && take(backlog) is >= 0 and int region; tries++)
+            for (int tries = 0; tries < WantedAtOnce && take(join) is >= 0 and int region; tries++)
             {
                 // Pieces of a failed copy would make the target refuse part of the next one, whose other
                 // pieces would do the same to the one after it, for ever (second-loss seed 6391458).

@@ -175,6 +175,11 @@ internal sealed partial class Admissions : IReplicaAnswers
     {
         if (join.IsListed)
         {
+            if (_effects.FeaturesOf(place).HasFlag(SessionFeatures.Holes))
+            {
+                join.Survey ??= new(_options.Epoch, _ids, _effects, _volume!, place, join.Backlog!);
+            }
+
             _volume!.OnReplicaLags(place, join.Backlog!.Missing, Now);
             EndWhenWhole(place, join);
         }
@@ -263,6 +268,7 @@ internal sealed partial class Admissions : IReplicaAnswers
     public void OnLost(int place)
     {
         _joins[place] = null;
+        Array.ForEach(_joins, join => join?.Survey?.OnLost(place));
         Copies.Drop(place);
         for (int target = 0; target < _joins.Length; target++)
         {

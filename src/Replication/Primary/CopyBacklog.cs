@@ -1,18 +1,19 @@
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
+using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Primary;
 
 /// <summary>
 /// A replica's missing regions, and the order of copying: first those that a request waits for, then by
-/// offset. Takes one bit per region of the volume, however many are missing.
+/// offset. Takes three bits per region of the volume, however many are missing.
 /// </summary>
 internal sealed class CopyBacklog(GrainMap missing)
 {
     // One queue per CopyWaiter. They take turns, so writes and flushes do not starve each other.
     private readonly Queue<int>[] _wanted = [new(), new()];
     private readonly HashSet<(int Region, int Line)> _isWanted = [];
-    private readonly HashSet<int> _taken = [];
+    private readonly GrainMap _taken = new(missing.Grains);
     private readonly List<int> _postponed = [];
     private int _line;
     private int _next;
@@ -26,11 +27,22 @@ internal sealed class CopyBacklog(GrainMap missing)
     /// <summary>Whether no region is left to take.</summary>
     public bool IsEmpty => Missing.Count == _taken.Count;
 
+    /// <summary>Whether a region is missing, and not taken.</summary>
+    public bool IsFree(int region) =>
+        region < Missing.Grains && Missing.Contains(region) && !_taken.Contains(region);
+
+    /// <summary>The volume may have grown.</summary>
+    public void Grow(int regions)
+    {
+        Missing.Grow(regions);
+        New.Grow(regions);
+        _taken.Grow(regions);
+    }
+
     /// <summary>Gives a region priority, because a request waits for it.</summary>
     public void Want(int region, CopyWaiter waiter)
     {
-        if (region < Missing.Grains && Missing.Contains(region) && !_taken.Contains(region) &&
-            _isWanted.Add((region, (int)waiter)))
+        if (IsFree(region) && _isWanted.Add((region, (int)waiter)))
         {
             _wanted[(int)waiter].Enqueue(region);
         }
@@ -43,8 +55,9 @@ internal sealed class CopyBacklog(GrainMap missing)
         {
             _line = (_line + 1) % _wanted.Length;
             if (_wanted[_line].TryDequeue(out int region) && _isWanted.Remove((region, _line)) &&
-                Missing.Contains(region) && _taken.Add(region))
+                IsFree(region))
             {
+                _taken.Add(region, 1);
                 return region;
             }
         }
@@ -53,15 +66,17 @@ internal sealed class CopyBacklog(GrainMap missing)
     }
 
     /// <summary>Takes the next region by offset; −1 for none.</summary>
-    public int TakeNext()
+    /// <param name="end">Only a region below this one is taken.</param>
+    public int TakeNext(int end = int.MaxValue)
     {
         for (int turn = 0; turn < 2 && !IsEmpty; turn++)
         {
-            for (int region = Missing.NextIn(_next); region < Missing.Grains;
+            for (int region = Missing.NextIn(_next); region < Math.Min(end, Missing.Grains);
                 region = Missing.NextIn(region + 1))
             {
-                if (_taken.Add(region))
+                if (!_taken.Contains(region))
                 {
+                    _taken.Add(region, 1);
                     _next = region + 1;
                     return region;
                 }
@@ -83,7 +98,7 @@ internal sealed class CopyBacklog(GrainMap missing)
         }
         else
         {
-            _ = _taken.Remove(region);
+            _taken.Remove(region, 1);
         }
     }
 
@@ -91,13 +106,40 @@ internal sealed class CopyBacklog(GrainMap missing)
     public void Finish(int region)
     {
         Missing.Remove(region, 1);
-        _ = _taken.Remove(region);
+        _taken.Remove(region, 1);
+    }
+
+    /// <summary>Takes free regions that may become whole without a copy.</summary>
+    public void Take(RegionRuns regions)
+    {
+        foreach (VersionRun run in regions.Runs)
+        {
+            _taken.Add((int)run.FirstRegion, (int)run.Count);
+        }
+    }
+
+    /// <summary>Returns such regions, of which some are whole, durably.</summary>
+    /// <returns>How many are whole.</returns>
+    public int Finish(RegionRuns taken, RegionRuns whole)
+    {
+        int before = Missing.Count;
+        foreach (VersionRun run in taken.Runs)
+        {
+            _taken.Remove((int)run.FirstRegion, (int)run.Count);
+        }
+
+        foreach (VersionRun run in whole.Runs)
+        {
+            Missing.Remove((int)run.FirstRegion, (int)run.Count);
+        }
+
+        return before - Missing.Count;
     }
 
     /// <summary>Makes postponed regions available again.</summary>
     public void OnTick()
     {
-        _postponed.ForEach(region => _taken.Remove(region));
+        _postponed.ForEach(region => _taken.Remove(region, 1));
         _postponed.Clear();
     }
 }

@@ -55,6 +55,9 @@ internal sealed class Join(JoinStage stage)
     /// <summary>The missing regions that it has reported; null before its report.</summary>
     public CopyBacklog? Backlog { get; set; }
 
+    /// <summary>The search for holes among them; null before its report, and for older programs.</summary>
+    public HoleSurvey? Survey { get; set; }
+
     /// <summary>What comparing its regions has shown; null before the first copy.</summary>
     public RewriteStreak? Rewrites { get; set; }
 
@@ -94,8 +97,7 @@ internal sealed class Join(JoinStage stage)
     public void Grow(int regions)
     {
         Missing?.Grow(regions);
-        Backlog?.Missing.Grow(regions);
-        Backlog?.New.Grow(regions);
+        Backlog?.Grow(regions);
         MissingRun[] behind = [.. BehindEnd];
         BehindEnd.Clear();
         foreach (MissingRun run in behind)

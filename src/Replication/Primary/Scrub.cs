@@ -1,6 +1,7 @@
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
+using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Primary;
@@ -16,6 +17,7 @@ internal sealed class Scrub
     private readonly ScrubWorld _world;
     private ScrubRegion[] _regions = [];
     private ScrubReport? _report;
+    private ScrubHoles? _holes;
     private long _nextStart;
     private int _next;
 
@@ -30,6 +32,7 @@ internal sealed class Scrub
         _world.Volume = volume;
         _world.Membership = membership;
         _report = new ScrubReport();
+        _holes = new ScrubHoles(_world);
         _regions = new ScrubRegion[options.RegionsAtOnce];
         for (int i = 0; i < _regions.Length; i++)
         {
@@ -70,8 +73,20 @@ internal sealed class Scrub
             }
 
             // A region with no second replica to compare is done at once.
-            while (region.IsFree && _next < _world.Regions && now >= _nextStart)
+            while (region.IsFree && _next < _world.Regions && now >= _nextStart &&
+                _holes!.CountFrom(_next) is { } holes)
             {
+                if (holes > 0)
+                {
+                    _next += holes;
+                    _report = _report with
+                    {
+                        RegionsCompared = _report.RegionsCompared + holes,
+                        Absent = _report.Absent | _world.Membership.Current.Members.Outside(_holes.Asked),
+                    };
+                    continue;
+                }
+
                 _nextStart = _world.Options.IntervalNs == 0 ? long.MinValue : now + _world.Options.IntervalNs;
                 region.Begin(_next++);
                 _report = region.IsDone ? region.Report(_report) : _report;
@@ -98,11 +113,15 @@ internal sealed class Scrub
     /// <summary>A replica is gone.</summary>
     public void OnLost(int place)
     {
+        _holes?.OnLost(place);
         foreach (ScrubRegion region in _regions)
         {
             region.OnLost(place);
         }
     }
+
+    /// <inheritdoc cref="ScrubHoles.OnHoles"/>
+    public void OnHoles(int place, RequestId id, RegionRuns holes) => _holes?.OnHoles(place, id, holes);
 
     /// <summary>Handles digests if they are the reply to a scrub request.</summary>
     /// <param name="payload">The bytes; released here if handled.</param>
@@ -148,9 +167,9 @@ internal sealed class Scrub
 }
 
 /// <summary>What the regions of one scrub share.</summary>
-internal sealed class ScrubWorld(Wire.Ids.Epoch epoch, RequestIds ids, IPrimaryEffects effects)
+internal sealed class ScrubWorld(Epoch epoch, RequestIds ids, IPrimaryEffects effects)
 {
-    public Wire.Ids.Epoch Epoch => epoch;
+    public Epoch Epoch => epoch;
 
     public RequestIds Ids => ids;
 

@@ -52,7 +52,7 @@ public readonly record struct ScrubDifference(
 /// <summary>What a scrub has seen so far.</summary>
 public sealed record ScrubReport
 {
-    /// <summary>Regions of 1 MiB that were compared.</summary>
+    /// <summary>Regions of 1 MiB that were compared, or are holes on all replicas.</summary>
     public long RegionsCompared { get; init; }
 
     /// <summary>Regions skipped because fewer than two replicas were in sync, or they were busy.</summary>

@@ -1,3 +1,4 @@
+using Ublk.Replication.State;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
 using Ublk.Wire.Messages;
@@ -120,6 +121,19 @@ public sealed partial class VolumePrimary
         if (!_admissions.TryTakeDone(place, copied))
         {
             Answers.Copies.OnCopied(place, copied);
+        }
+    }
+
+    private void OnHoles(int place, scoped in Holes reply)
+    {
+        if (RegionRuns.Read(reply.Runs, Store.MetadataState.RegionsOf(SizeBytes)) is { } holes)
+        {
+            _scrub.OnHoles(place, reply.Id, holes);
+            _admissions.OnHoles(place, reply.Id, holes);
+        }
+        else
+        {
+            _effects.Close(place, CloseReason.ProtocolError, "the list of holes is invalid");
         }
     }
 

@@ -143,6 +143,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
             case MessageKind.Digests: OnDigests(place, head.Read<Digests>(), payload); break;
             case MessageKind.CopyChunk: OnCopyChunk(place, head.Read<CopyChunk>(), payload); break;
             case MessageKind.Copied: OnCopied(place, head.Read<Copied>()); break;
+            case MessageKind.Holes: OnHoles(place, head.Read<Holes>()); break;
             case MessageKind.ReadReply: OnReadReply(place, head.Read<ReadReply>(), payload); break;
             case MessageKind.Configured: OnConfigured(place, head.Read<Configured>()); break;
             case MessageKind.Close: break; // The driver ends the session.
@@ -201,6 +202,9 @@ public sealed partial class VolumePrimary : IVolumeEffects
         _scrub.Begin(options, _volume ?? throw new InvalidOperationException(NotServed), _membership);
         Step();
     }
+
+    /// <summary>The holes that a replica's running resync has not had to copy, in regions.</summary>
+    public int SkippedAt(int place) => _admissions.SkippedAt(place);
 
     /// <summary>Whether a replica is in a place.</summary>
     public bool Knows(int place) => _membership[place] is not null;

@@ -121,6 +121,8 @@ internal sealed partial class ChecksumAccess : ImageAccess
 
     public override void ExpectWhole() => _pages.DoubtMissing();
 
+    public override void TrustChecksums(int firstRegion, int count) => _pages.Trust(firstRegion, count);
+
     public override bool IsBad(long offsetBytes, out uint kept)
     {
         kept = BlockChecksum.Unknown;

@@ -64,6 +64,15 @@ internal sealed partial class ChecksumPages
         }
     }
 
+    /// <summary>Ends the doubt about missing regions that become whole without being read.</summary>
+    public void Trust(int firstRegion, int count)
+    {
+        if (firstRegion < _missing?.Grains)
+        {
+            _missing.Remove(firstRegion, Math.Min(count, _missing.Grains - firstRegion));
+        }
+    }
+
     /// <summary>Whether a block's checksum will be unknown once its page is loaded.</summary>
     /// <param name="block">A block whose page is not in memory.</param>
     public bool IsInDoubt(long block)

@@ -1,3 +1,4 @@
+using Ublk.Replication.State;
 using Ublk.Uring;
 using Ublk.Wire.Messages;
 
@@ -30,6 +31,14 @@ public interface IReplicaEffects
     /// <param name="io">The operation's ID.</param>
     /// <param name="buffer">Where the bytes go.</param>
     void ReadImage(ulong io, long offsetBytes, in IoBuffer buffer);
+
+    /// <summary>
+    /// Find the regions that are holes in the image, and whose stored checksums allow zeros; ends with
+    /// <see cref="ReplicaMachine.OnHolesFound"/>. A region that cannot be examined is no hole.
+    /// </summary>
+    /// <param name="search">The search's ID.</param>
+    void FindHoles(ulong search, RegionRuns regions) =>
+        throw new NotSupportedException("this replica cannot search for holes");
 
     /// <summary>
     /// Bring every write that has ended to stable media (fdatasync); ends like a write. One at a time.

@@ -50,6 +50,11 @@ internal abstract class ImageAccess
     {
     }
 
+    /// <summary>The stored checksums of missing regions were found to match them.</summary>
+    public virtual void TrustChecksums(int firstRegion, int count)
+    {
+    }
+
     /// <summary>
     /// Whether a block is corrupt, for a read that is ending with −EILSEQ. Call only from within
     /// <see cref="OnEnded"/>.

@@ -103,6 +103,9 @@ internal sealed class OverlayAccess(ReplicaContext context, ImageAccess inner) :
 
     public override void ExpectWhole() => inner.ExpectWhole();
 
+    public override void TrustChecksums(int firstRegion, int count) =>
+        inner.TrustChecksums(firstRegion, count);
+
     public override bool IsBad(long offsetBytes, out uint kept) => inner.IsBad(offsetBytes, out kept);
 
     public override void Complete(ulong io, int result) => inner.Complete(io, result);

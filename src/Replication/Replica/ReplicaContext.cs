@@ -1,3 +1,4 @@
+using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire;
@@ -120,8 +121,12 @@ internal sealed class ReplicaContext
     /// <summary>Regions about to become whole: their record is being written.</summary>
     public List<int> Leaving { get; } = [];
 
+    /// <summary>Holes that are about to become whole in the same way.</summary>
+    public RegionRuns LeavingHoles { get; set; } = RegionRuns.None;
+
     /// <summary>Whether a region is missing, and no pending record makes it whole.</summary>
-    public bool StaysMissing(int region) => State.Missing.Contains(region) && !Leaving.Contains(region);
+    public bool StaysMissing(int region) =>
+        State.Missing.Contains(region) && !Leaving.Contains(region) && !LeavingHoles.Contains(region);
 
     /// <summary>Whether a range touches missing regions.</summary>
     public bool IsMissing(long offsetBytes, long lengthBytes)

@@ -117,6 +117,13 @@ public sealed partial class ReplicaMachine
         OpenSession open = peer.Opened;
         if (open.Role == SessionRole.Writer && _promises.IsFor(open.Epoch, open.Writer))
         {
+            if (!_context.LeavingHoles.IsEmpty)
+            {
+                // The writer would copy into regions that are whole by then, and have no intents.
+                End(peer.Session, CloseReason.Overloaded, "the replica's missing regions are changing");
+                return;
+            }
+
             BecomeWriter(peer.Session);
             _writes.Next = _progress.Applied + 1;
             _writes.Session = peer.Session;
@@ -171,7 +178,7 @@ public sealed partial class ReplicaMachine
                 return OnDigests(session, head.Read<DigestsRequest>());
             case MessageKind.CopyRequest:
                 CopyRequest request = head.Read<CopyRequest>();
-                bool isRepair = session == _sessions.Writer && IsStarted &&
+                bool isRepair = IsInStream(session) &&
                     _resync.IsTracked(ReplicaContext.RegionOf(request.OffsetBytes));
                 _reads.Add(session, request, payload, isRepair);
                 return null;
@@ -183,9 +190,8 @@ public sealed partial class ReplicaMachine
     // The primary compares what is missing here in order to repair it.
     private string? OnDigests(int session, in DigestsRequest request)
     {
-        bool isInStream = session == _sessions.Writer && IsStarted;
         ulong position = request.Position.Value;
-        if (position != 0 && (!isInStream || position != _writes.Next - 1))
+        if (position != 0 && (!IsInStream(session) || position != _writes.Next - 1))
         {
             return $"digests were requested at {position}, which is not the stream's position";
         }
@@ -222,6 +228,8 @@ public sealed partial class ReplicaMachine
                 return OnCopy(session, head.Read<CopyChunk>(), payload);
             case MessageKind.RegionDone:
                 return OnDone(session, head.Read<RegionDone>());
+            case MessageKind.HolesRequest:
+                return _holes.Accept(session, head.Read<HolesRequest>());
             case MessageKind.ClaimEntries:
                 return _start.Stage == StartStage.None && _start.TryAdd(head.Read<ClaimEntries>())
                     ? null : "the list of missing regions is invalid or unexpected";
@@ -236,6 +244,8 @@ public sealed partial class ReplicaMachine
                 return $"{head.Kind} is not a valid message to a replica";
         }
     }
+
+    private bool IsInStream(int session) => session == _sessions.Writer && IsStarted;
 
     private bool TakesOperationsOf(Epoch epoch) =>
         epoch.Value == _promises.Current.Epoch && (IsStarted || _writes.Holds);

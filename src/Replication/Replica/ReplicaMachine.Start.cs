@@ -1,3 +1,4 @@
+using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
@@ -36,12 +37,29 @@ public sealed partial class ReplicaMachine
     private void FinishRegion(int region)
     {
         _ = _context.Leaving.Remove(region);
+        if (region == ReplicaHoles.Offered)
+        {
+            _context.LeavingHoles = RegionRuns.None;
+        }
+
         bool isHealed = State.Missing.Count == 0 && State.Condition != ReplicaCondition.Sound &&
             _context.Breaking.Count == 0 && !_context.IsFailed;
         if (isHealed)
         {
             ulong token = ReplicaContext.Name(ReplicaIo.Healed, (ulong)region);
             _ = _context.Log.Append(new ConditionEntry(ReplicaCondition.Sound, 0), token);
+        }
+        else
+        {
+            AnswerWhole(region);
+        }
+    }
+
+    private void AnswerWhole(int region)
+    {
+        if (region == ReplicaHoles.Offered)
+        {
+            _holes.OnRecorded();
         }
         else
         {

@@ -1,3 +1,4 @@
+using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -26,6 +27,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     private readonly ReplicaReads _reads;
     private readonly ReplicaCopies _copies;
     private readonly ReplicaResync _resync;
+    private readonly ReplicaHoles _holes;
     private readonly ReplicaSessions _sessions = new();
     private readonly RangeOrder _order;
     private bool _isReady;
@@ -86,6 +88,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
         _start = new ReplicaStart(_context, _progress);
         _reads = new ReplicaReads(_context, _progress, order, firstRead);
         _copies = new ReplicaCopies(_context, _intents);
+        _holes = new ReplicaHoles(_context, _flushes, _resync, IsInStream);
         _cuts = new ReplicaCuts(_context, _progress, _writes, _image);
         _lastWriteAt = now;
         RecordOpening(opened, boot);
@@ -126,7 +129,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
 
     /// <summary>Whether nothing is in flight.</summary>
     public bool IsIdle => _writes.Count == 0 && _copies.Count == 0 && !_flushes.IsBusy && _reads.IsIdle &&
-        _start.Stage == StartStage.None && _context.Log.IsIdle;
+        _start.Stage == StartStage.None && _holes.IsIdle && _context.Log.IsIdle;
 
     /// <summary>Whether the epoch of the promise may write here.</summary>
     private bool IsStarted => _promises.Current.Epoch != 0 && _start.Stage == StartStage.None &&
@@ -202,6 +205,15 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
             default:
                 throw new InvalidOperationException($"image operation {io:x} is unknown to this replica");
         }
+    }
+
+    /// <summary>A search for holes has ended.</summary>
+    /// <param name="search">The ID that it was started with.</param>
+    public void OnHolesFound(ulong search, RegionRuns holes, long now)
+    {
+        _context.Now = now;
+        _holes.OnFound(search, holes);
+        Settle();
     }
 
     /// <summary>A metadata record has been written.</summary>
@@ -293,7 +305,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
                 break;
             case ReplicaIo.Healed:
                 ShowCondition();
-                _resync.OnRecorded((int)value);
+                AnswerWhole((int)value);
                 break;
             case ReplicaIo.Configuration:
                 FinishConfiguration();
@@ -361,6 +373,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
             _resync.Step();
         }
 
+        _holes.Step();
         _reads.Step();
         MoveRingWhenPaused();
         _context.Log.Issue();
@@ -380,7 +393,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     }
 
     private bool IsDrained => _writes.IssuedCount == 0 && _copies.Count == 0 &&
-        _resync.Count == 0 && _context.Leaving.Count == 0 && !_flushes.IsBusy && !_start.IsSyncing;
+        _resync.Count == 0 && _context.Leaving.Count == 0 && _context.LeavingHoles.IsEmpty && !_flushes.IsBusy && !_start.IsSyncing;
 
     // A claim waits for reads too: a replica with a stalled disk is of no use to a recovery.
     private bool IsAtRest => IsDrained && _reads.IsIdle;

@@ -1,3 +1,4 @@
+using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
@@ -63,8 +64,15 @@ internal sealed class ReplicaResync
         _tracked.Add(new TrackedRegion(region, position));
     }
 
+    /// <summary>Takes no more pieces for regions that become whole without a copy.</summary>
+    public void Untrack(RegionRuns regions) => _tracked.RemoveAll(one => regions.Contains(one.Region));
+
     /// <summary>Whether a region was compared, and is being repaired.</summary>
     public bool IsTracked(int region) => _tracked.Exists(tracked => tracked.Region == region);
+
+    /// <summary>Whether a piece is being written to a region, perhaps for a copy that was given up.</summary>
+    public bool IsCopying(int region) => Count > 0 &&
+        _order.HasEarlier(before: 1, (long)region * StoreFormat.RegionBytes, StoreFormat.RegionBytes);
 
     /// <summary>An operation was accepted.</summary>
     public void OnOperation(long offsetBytes, long lengthBytes)
@@ -196,6 +204,25 @@ internal sealed class ReplicaResync
         _ = _leaving.RemoveAll(leaving => !leaving.IsRecorded);
     }
 
+    /// <summary>The version that a missing region gets when it becomes whole.</summary>
+    /// <param name="issued">Its version at the source.</param>
+    public ulong VersionAfterCopy(int region, ulong issued)
+    {
+        // A version beyond the stream belongs to an abandoned history. A version from a former epoch may
+        // belong to an operation that the source never had.
+        ulong known = _context.Live.Version(region);
+        bool isForeign = known > HighestAccepted() || known + 1 < _context.State.EpochStart.FirstSequence;
+        ulong version = isForeign ? issued : Math.Max(known, issued);
+
+        // No operation has lowered an abandoned version, so any of them may have touched the region.
+        if (known > HighestAccepted() && known != RegionVersions.Unknown)
+        {
+            version = Math.Max(version, HighestAccepted());
+        }
+
+        return version;
+    }
+
     // The writer does not know about pieces from an earlier session, or that an operation reported just
     // before a start is applied again. Later operations do not matter: a piece skips their sectors.
     private bool IsBeingWritten(TrackedRegion tracked, in CopyChunk chunk) => _order.HasEarlier(
@@ -224,18 +251,7 @@ internal sealed class ReplicaResync
             return false;
         }
 
-        // A version beyond the stream belongs to an abandoned history. A version from a former epoch may
-        // belong to an operation that the source never had.
-        ulong known = _context.Live.Version(region);
-        bool isForeign = known > HighestAccepted() || known + 1 < _context.State.EpochStart.FirstSequence;
-        ulong version = isForeign ? done.Issued.Value : Math.Max(known, done.Issued.Value);
-
-        // No operation has lowered an abandoned version, so any of them may have touched the region.
-        if (known > HighestAccepted() && known != RegionVersions.Unknown)
-        {
-            version = Math.Max(version, HighestAccepted());
-        }
-
+        ulong version = VersionAfterCopy(region, done.Issued.Value);
         _context.Live.SetVersion(region, version);
         _context.Log.AddToBatch(new RegionVersionRunEntry((uint)region, 1, version));
         _context.Log.AddToBatch(new MissingRemoveEntry((uint)region, 1));

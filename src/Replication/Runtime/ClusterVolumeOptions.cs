@@ -98,6 +98,9 @@ public sealed record VolumePlaceStatus(
     /// <summary>Its missing regions of 1 MiB; null if nothing is being copied to it.</summary>
     public int? MissingRegions { get; init; }
 
+    /// <summary>The regions that its resync has skipped as holes; null likewise.</summary>
+    public int? SkippedRegions { get; init; }
+
     /// <summary>The recent resync rate; null if unknown.</summary>
     public long? CopiedBytesPerSecond { get; init; }
 }

@@ -38,6 +38,7 @@ public sealed partial class ClusterVolumeTarget
             {
                 CountsWhereWhole = stage == ReplicaStage.Resyncing && Volume!.Replicas.Useful.Has(place),
                 MissingRegions = MissingAt(place),
+                SkippedRegions = SkippedAt(place),
                 CopiedBytesPerSecond = _rates[place].BytesPerSecond,
             });
         }
@@ -57,6 +58,8 @@ public sealed partial class ClusterVolumeTarget
 
     private int? MissingAt(int place) => IsOpen(place) ? Volume?.Replicas.MissingAt(place)?.Count : null;
 
+    private int? SkippedAt(int place) => MissingAt(place) is null ? null : Primary.SkippedAt(place);
+
     private void UpdateStatus()
     {
         bool isWaiting = Stage == PrimaryStage.Serving && !IsLeased;
@@ -64,7 +67,7 @@ public sealed partial class ClusterVolumeTarget
         _hadLeaseAt = isWaiting ? _hadLeaseAt : Now;
         for (int place = 0; place < _places.Length; place++)
         {
-            _rates[place].Note(MissingAt(place), Now);
+            _rates[place].Note(MissingAt(place) + SkippedAt(place), Now); // Holes are not copied.
             if (StageOf(place) == ReplicaStage.InSync)
             {
                 _problems[place] = null;

@@ -1,3 +1,6 @@
+using Ublk.Replication.Replica;
+using Ublk.Replication.State;
+
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
@@ -18,6 +21,13 @@ internal sealed class CorruptBlocks
     /// <summary>Notes an intact block; true if it was the last corrupt one.</summary>
     public bool Remove(long offsetBytes) =>
         _offsets.Count > 0 && _offsets.Remove(offsetBytes) && _offsets.Count == 0;
+
+    /// <summary>The regions that have no block which is known as corrupt.</summary>
+    public RegionRuns LeaveOut(RegionRuns regions)
+    {
+        HashSet<int> corrupt = [.. _offsets.Select(ReplicaContext.RegionOf)];
+        return corrupt.Count == 0 ? regions : regions.Where((region, _) => !corrupt.Contains(region));
+    }
 
     public void Clear() => _offsets.Clear();
 

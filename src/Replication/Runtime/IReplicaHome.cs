@@ -1,5 +1,6 @@
 using Ublk.Replication.Meters;
 using Ublk.Replication.Pacing;
+using Ublk.Replication.State;
 
 namespace Ublk.Replication.Runtime;
 
@@ -26,6 +27,9 @@ internal interface IReplicaHome
     /// <summary>A block matches its checksum.</summary>
     /// <param name="offsetBytes">Start of the 4 KiB.</param>
     void OnIntact(long offsetBytes);
+
+    /// <inheritdoc cref="CorruptBlocks.LeaveOut"/>
+    RegionRuns WithoutCorrupt(RegionRuns regions);
 
     /// <summary>A stopped replica has no more I/O in flight.</summary>
     void OnReplicaQuiet(ReplicaDriver driver);

@@ -1,6 +1,7 @@
 using Ublk.Replication.Meters;
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Replica;
+using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
@@ -275,6 +276,8 @@ internal sealed class LocalReplica : IReplicaHome
             _owner.OnDamageChanged(this);
         }
     }
+
+    RegionRuns IReplicaHome.WithoutCorrupt(RegionRuns regions) => _corrupt.LeaveOut(regions);
 
     void IReplicaHome.OnIntact(long offsetBytes)
     {

@@ -1,5 +1,6 @@
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Snapshots;
+using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Runtime;
 
@@ -90,8 +91,14 @@ public sealed partial class ReplicaCut
     private async Task<bool> CloneAsync(SnapshotWriter writer, CancellationToken cancellationToken)
     {
         bool isPossible = false;
+        long data = 0;
         foreach (ByteRange step in SnapshotWriter.StepsOf(_table.Written(), SizeBytes))
         {
+            if (data >= step.EndBytes)
+            {
+                continue; // Discarded. If that was after the cut, the overlay has the bytes.
+            }
+
             cancellationToken.ThrowIfCancellationRequested();
             if (!await UseImageAsync(image => writer.TryClone(image, step)).ConfigureAwait(false))
             {
@@ -99,6 +106,7 @@ public sealed partial class ReplicaCut
             }
 
             isPossible = Problem is null ? true : throw Dropped();
+            data = await UseImageAsync(image => image.NextData(step.EndBytes)).ConfigureAwait(false);
         }
 
         return isPossible;

@@ -1,5 +1,6 @@
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Replica;
+using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -276,6 +277,17 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
 
     void IReplicaEffects.ReadImage(ulong io, long offsetBytes, in IoBuffer buffer) => StartOrHold(
         new ImageOperation(ImageAction.Read, io, offsetBytes, buffer.LengthBytes, buffer));
+
+    // Only a read ends the report of a corrupt block, even if it was discarded since.
+    void IReplicaEffects.FindHoles(ulong search, RegionRuns regions) => WorkElsewhere(
+        () => HoleSearch.Run(_files, regions),
+        holes =>
+        {
+            if (!IsStopped)
+            {
+                Machine.OnHolesFound(search, _home.WithoutCorrupt(holes), _loop.NowNs);
+            }
+        });
 
     void IReplicaEffects.SyncImage(ulong io) =>
         _image.Start(new ImageOperation(ImageAction.Sync, io, 0, 0, default));

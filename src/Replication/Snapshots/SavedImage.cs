@@ -100,9 +100,12 @@ public sealed partial class SavedImage : IFrozenImage
     private List<ByteRange> Data() => UseFile(file =>
     {
         List<ByteRange> written = _table.Written(), stored = DataRanges.Stored(file, written);
+        IEnumerable<ByteRange> doubtful = DataRanges.Common(
+            _sums?.WhileOpen(sums => SnapshotChecksums.MayHaveData(sums, SizeBytes)) ?? [],
+            DataRanges.Without(written, stored));
         return DataRanges.Union(
             stored,
-            DataRanges.Pieces(DataRanges.Without(written, stored), IFrozenImage.MaxReadBytes)
+            DataRanges.Pieces(doubtful, IFrozenImage.MaxReadBytes)
                 .Where(hole => DamageIn(hole, default) is not null));
     });
 

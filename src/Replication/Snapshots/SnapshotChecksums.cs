@@ -58,6 +58,16 @@ internal static class SnapshotChecksums
         }
     }
 
+    /// <summary>The ranges of an image outside which all checksums are there, and those of zeros.</summary>
+    public static List<ByteRange> MayHaveData(FileHandle sums, long imageBytes)
+    {
+        const int Scale = Block / sizeof(uint);
+        List<ByteRange> stored = DataRanges.Stored(sums, [new(0, LengthOf(imageBytes))]);
+        return sums.ReadAt(stackalloc byte[1], LengthOf(imageBytes) - 1) == 1
+            ? stored.ConvertAll(range => new ByteRange(range.OffsetBytes * Scale, range.LengthBytes * Scale))
+            : [new(0, imageBytes)];
+    }
+
     /// <summary>The first 128 bits of the SHA-256 of the pages, each after its offset.</summary>
     public static string DigestOf(FileHandle sums, long imageBytes)
     {

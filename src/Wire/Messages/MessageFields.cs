@@ -40,6 +40,8 @@ public static class MessageFields
             case MessageKind.CopyChunk: Put<CopyChunk, TSink>(head, ref fields); break;
             case MessageKind.Copied: Put<Copied, TSink>(head, ref fields); break;
             case MessageKind.RegionDone: Put<RegionDone, TSink>(head, ref fields); break;
+            case MessageKind.HolesRequest: Put<HolesRequest, TSink>(head, ref fields); break;
+            case MessageKind.Holes: Put<Holes, TSink>(head, ref fields); break;
             case MessageKind.Configure: Put<Configure, TSink>(head, ref fields); break;
             case MessageKind.Configured: Put<Configured, TSink>(head, ref fields); break;
             default: throw new InvalidOperationException($"{head.Kind} has no fields");

@@ -82,6 +82,10 @@ public enum MessageKind : byte
     Copied = 54,
     /// <summary><see cref="Messages.RegionDone"/></summary>
     RegionDone = 55,
+    /// <summary><see cref="Messages.HolesRequest"/></summary>
+    HolesRequest = 56,
+    /// <summary><see cref="Messages.Holes"/></summary>
+    Holes = 57,
 
     /// <summary><see cref="Messages.Configure"/></summary>
     Configure = 60,

@@ -64,6 +64,12 @@ public static class MessageLimits
     /// </summary>
     public const int RegionsPerVersionPage = 2048;
 
+    /// <summary>Regions of one search for holes: they keep a loop busy for about a millisecond.</summary>
+    public const int MaxHoleRegions = 16384;
+
+    /// <summary>Runs of one list of holes: they take three records of a replica's ring.</summary>
+    public const int MaxHoleRuns = 256;
+
     /// <summary>Highest number of pages of region versions.</summary>
     public const long MaxVersionPages = MaxRegions / RegionsPerVersionPage;
 

@@ -77,6 +77,8 @@ public sealed class MessageParser
             case MessageKind.CopyChunk: Read<CopyChunk>(ref fields, count); break;
             case MessageKind.Copied: Read<Copied>(ref fields, count); break;
             case MessageKind.RegionDone: Read<RegionDone>(ref fields, count); break;
+            case MessageKind.HolesRequest: Read<HolesRequest>(ref fields, count); break;
+            case MessageKind.Holes: Read<Holes>(ref fields, count); break;
             case MessageKind.Heartbeat: Read<Heartbeat>(ref fields, count); break;
             case MessageKind.Grant: Read<Grant>(ref fields, count); break;
             case MessageKind.Release: Read<Release>(ref fields, count); break;

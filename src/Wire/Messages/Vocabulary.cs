@@ -141,8 +141,10 @@ public enum SessionFeatures : ulong
     Sync = 2,
     /// <summary>The writer understands <see cref="Messages.Congested"/>.</summary>
     Congestion = 4,
+    /// <summary>The replica understands <see cref="HolesRequest"/>.</summary>
+    Holes = 8,
     /// <summary>All features that this program supports.</summary>
-    All = Uncommitted | Sync | Congestion,
+    All = Uncommitted | Sync | Congestion | Holes,
 }
 
 /// <summary>The content of a copy chunk.</summary>

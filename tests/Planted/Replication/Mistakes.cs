@@ -311,6 +311,16 @@ internal enum Mistake
     RepairedFromAnybody,
     /// <summary>A repair is written over what the host has written since. Breaks section 7.</summary>
     RepairOverNewer,
+    /// <summary>A hole of the source is taken for one of the target. Breaks rule 26.</summary>
+    HoleOfSourceTrusted,
+    /// <summary>A hole is whole without a sync. Breaks rule 26.</summary>
+    HoleNotSynced,
+    /// <summary>A discard above C is whole without intents. Breaks rule 26.</summary>
+    HoleNotCommitted,
+    /// <summary>A region that is written during the search is still a hole. Breaks rule 26.</summary>
+    HoleHidesWrite,
+    /// <summary>A scrub skips what is a hole on the last replica to reply. Breaks rule 26.</summary>
+    ScrubTrustsOneHole,
     /// <summary>A host goes on although acknowledged writes are lost. Breaks rule 25.</summary>
     LossNotTold,
     /// <summary>Any file with the image's name is taken for the image. Breaks the image's stamp.</summary>

@@ -90,7 +90,10 @@ internal sealed partial class ClusterHistory
             return new SimulatedHistory(
                 pools.Clock.Fingerprint, history._secondLosses > 0, history.Snapshots.Count,
                 history.Exclusions, history._world.Batches, history.ImagesRefused, history.LossesTold,
-                history._hosts.Sum(host => host.Ring.MovesCutOff));
+                history._hosts.Sum(host => host.Ring.MovesCutOff))
+            {
+                HolesSkipped = history._world.HolesSkipped,
+            };
         }
         catch (Exception failure)
         {

@@ -71,6 +71,9 @@ internal sealed class ClusterWorld
     /// <summary>How many batches the writers have begun for spare replicas.</summary>
     public int Batches { get; set; }
 
+    /// <summary>How many missing regions have become whole without intents, as only holes do.</summary>
+    public int HolesSkipped { get; set; }
+
     public VolumeId Volume { get; } = new(7);
 
     public int MaxHotGrains { get; init; }

@@ -25,7 +25,10 @@ internal sealed class HostClient : IBlockCompletion
     {
         _world = world;
         _workload = new WorkloadGenerator(
-            world.Options.Workload, world.Options.BlockBytes, world.Random.Fork());
+            world.Options.Workload, world.Options.BlockBytes, world.Random.Fork())
+        {
+            IsThin = world.Options.IsThin,
+        };
         _random = world.Random.Fork();
     }
 

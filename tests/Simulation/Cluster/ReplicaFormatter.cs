@@ -12,12 +12,18 @@ internal sealed class ReplicaFormatter(
 {
     private bool _isWriting;
 
-    public void Run(BootEntry boot)
+    public void Run(BootEntry boot, bool isReplacement)
     {
         var log = new MetadataLog(
             new MetadataState(sizeBytes), layout, LogPosition.Empty,
             record.Slice(0, MetadataRecord.Bytes), this);
         _ = log.Append(boot, MetadataLog.NoToken);
+        if (isReplacement)
+        {
+            var all = new MissingAddEntry(0, (uint)log.State.Missing.Regions, default);
+            _ = log.Append(all, MetadataLog.NoToken);
+        }
+
         log.Issue();
         while (_isWriting)
         {

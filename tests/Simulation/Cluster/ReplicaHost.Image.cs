@@ -1,3 +1,5 @@
+using Ublk.Replication.Replica;
+using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Tests.Simulation.Judge;
 using Ublk.Tests.Simulation.World;
@@ -10,8 +12,12 @@ internal sealed partial class ReplicaHost
     private const int TicksPerLook = 8;
 
     private readonly SimulatedStamp _stamp;
+    private readonly SimulationRandom _searches;
     private ImageGuard? _guard;
     private int _ticks;
+
+    /// <summary>How much later than usual it learns the result of a search for holes.</summary>
+    public long SearchDelayNs { get; set; }
 
     /// <summary>Whether its image was lost.</summary>
     public bool IsImageLost { get; private set; }
@@ -25,6 +31,27 @@ internal sealed partial class ReplicaHost
     {
         IsImageLost = true;
         _stamp.Lose(how);
+    }
+
+    // The files are examined at one moment, and the machine hears of it at a later one.
+    void IReplicaEffects.FindHoles(ulong search, RegionRuns regions) =>
+        _node.After(Image.Latency.Draw(_searches), () =>
+        {
+            RegionRuns holes = regions.Where((region, _) => IsHole((long)region * StoreFormat.RegionBytes));
+            long delay = SearchDelayNs + _world.Options.Disk.Draw(_searches);
+            _node.After(delay, () => Machine?.OnHolesFound(search, holes, Now));
+        });
+
+    private bool IsHole(long regionStart)
+    {
+        long end = regionStart + StoreFormat.RegionBytes;
+        bool isHole = Image.NextData(regionStart) >= end;
+        for (long at = regionStart; at < end && isHole && Checksums is not null; at += Block)
+        {
+            isHole = KeptOnDisk(at) is 0 or BlockChecksum.Unknown;
+        }
+
+        return isHole;
     }
 
     // Returns why the image is refused, or null.

@@ -60,6 +60,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
             SyncLatency = place == world.Options.SlowReplica ? Slow(world.Options.Sync) : world.Options.Sync,
             Ended = OnImageEnded,
         };
+        _searches = new SimulationRandom(world.Options.Seed + (ulong)place);
         _stamp = new SimulatedStamp(node, Image, member.Incarnation);
         _metadata = new SimulatedMetadata(node, world.Clock, world.Pools, world.Random.Fork(), layout)
         {
@@ -96,7 +97,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
         }
 
         new ReplicaFormatter(_metadata, layout, _superblock.SizeBytes, _record)
-            .Run(new BootEntry(_node.BootId, 0));
+            .Run(new BootEntry(_node.BootId, 0), world.Options.IsThin && place >= world.Options.Replicas);
     }
 
     /// <summary>Its host.</summary>

@@ -190,7 +190,9 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
         for (int region = 0; region < state.Versions.Regions; region++)
         {
             ulong bit = 1ul << region;
-            if ((intents & bit) != 0 && (_intents & bit) == 0)
+            bool isSkipped = !isStart && (missing & ~_missing & ~_intents & bit) != 0;
+            world.HolesSkipped += isSkipped ? 1 : 0;
+            if (isSkipped || (intents & bit) != 0 && (_intents & bit) == 0)
             {
                 LeavesIntents(region, state);
             }

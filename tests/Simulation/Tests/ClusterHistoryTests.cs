@@ -97,6 +97,7 @@ public sealed class ClusterHistoryTests : IDisposable
             .Select(seed => SimulatedHistory.Run(HistoryKind.Mixed, (ulong)seed, _pools))];
         Assert.Contains(histories, history => history.ImagesRefused > 0);
         Assert.Contains(histories, history => history.LossesTold > 0);
+        Assert.Contains(histories, history => history.HolesSkipped > 0);
     }
 
     [Fact]

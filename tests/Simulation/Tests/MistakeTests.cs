@@ -62,6 +62,15 @@ public sealed class MistakeTests : IDisposable
         Assert.NotEqual(0ul, search.Find(Enum.Parse<Mistake>(mistake), Seeds).Seed);
     }
 
+    // Only seeds above a million are thin.
+    [Theory]
+    [InlineData(nameof(Mistake.HoleOfSourceTrusted))]
+    [InlineData(nameof(Mistake.HoleNotSynced))]
+    [InlineData(nameof(Mistake.HoleNotCommitted))]
+    [InlineData(nameof(Mistake.ScrubTrustsOneHole))]
+    public void AMistakeAboutHolesIsSeen(string mistake) =>
+        Assert.NotEqual(0ul, _search.Find(Enum.Parse<Mistake>(mistake), 5 * Seeds, first: 1_000_001).Seed);
+
     // Only seeds above a million lose images.
     [Fact]
     public void AnImageThatIsNotCheckedIsSeen() =>

@@ -98,6 +98,10 @@ public sealed partial class ScheduleTests : IDisposable
         new("rule 19", ASourceHasWhatItsTargetIsNotSent),
         new("rule 19", APieceWaitsForWhatIsAppliedAgain) { World = s_usual with { RewriteStreak = 0 } },
         new("rule 19", ACopyIsSyncedBeforeItCounts),
+        new("rule 26", AHoleIsNotRead),
+        new("rule 26", StaleDataUnderAHoleIsRemoved),
+        new("rule 26", AWriteMeetsAnOfferedHole),
+        new("rule 26", AScrubFindsDataInAHole),
         new("rule 20", AResentWriteCountsAsInFlight)
         {
             World = s_usual with { WriteQuorum = 3, RewriteStreak = 0 },
@@ -307,6 +311,9 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(ARepairDoesNotUndoAWrite), nameof(Mistake.RepairOverNewer))]
     [InlineData(nameof(ASourceHasWhatItsTargetIsNotSent), nameof(Mistake.DigestsOutOfOrder))]
     [InlineData(nameof(ACopyIsSyncedBeforeItCounts), nameof(Mistake.RegionLeavesBeforeSync))]
+    [InlineData(nameof(StaleDataUnderAHoleIsRemoved), nameof(Mistake.HoleOfSourceTrusted))]
+    [InlineData(nameof(AWriteMeetsAnOfferedHole), nameof(Mistake.HoleHidesWrite))]
+    [InlineData(nameof(AScrubFindsDataInAHole), nameof(Mistake.ScrubTrustsOneHole))]
     [InlineData(nameof(AVoidedReplicasAcksAreWithdrawn), nameof(Mistake.FormerAnswersCount))]
     [InlineData(nameof(AResentWriteIsNotAppliedTwice), nameof(Mistake.AppliedTwice))]
     [InlineData(nameof(AnIdleVolumeIsNotVoided), nameof(Mistake.HeartbeatsWithoutCommit))]

@@ -189,6 +189,16 @@ internal static class GoldenSamples
             0x751216ec, CopyFlags.ChecksumOnly)),
         Sample.Of("Copied", new Copied(s_epoch, new RequestId(80), AnswerStatus.IoError)),
         Sample.Of("RegionDone", new RegionDone(s_epoch, new RequestId(81), 409600, new Sequence(131080))),
+        Sample.Of("HolesRequest", new HolesRequest
+        {
+            Epoch = s_epoch, Id = new RequestId(82), Position = new Sequence(131_080), IsOffer = true,
+            Runs = new MessageList<VersionRun>([new VersionRun(409_600, 10, new Sequence(100_907))]),
+        }),
+        Sample.Of("Holes", new Holes
+        {
+            Epoch = s_epoch, Id = new RequestId(82),
+            Runs = new MessageList<VersionRun>([new VersionRun(409_600, 9, new Sequence(100_907))]),
+        }),
     ];
 
     private static Sample[] ConfigurationSamples() =>

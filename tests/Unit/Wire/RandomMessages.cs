@@ -43,6 +43,12 @@ internal sealed class RandomMessages(int seed)
         MessageKind.CopyChunk => NextCopyChunk(),
         MessageKind.Copied => Check(new Copied(Epoch(), Request(), Status())),
         MessageKind.RegionDone => Check(new RegionDone(Epoch(), Request(), Page(), Sequence())),
+        MessageKind.HolesRequest => Sample.Of($"{kind}", new HolesRequest
+        {
+            Epoch = Epoch(), Id = Request(), Position = Sequence(), IsOffer = Flip(), Runs = NextHoles(),
+        }),
+        MessageKind.Holes =>
+            Sample.Of($"{kind}", new Holes { Epoch = Epoch(), Id = Request(), Runs = NextHoles() }),
         MessageKind.Configure => Sample.Of($"{kind}", NextConfigure()),
         MessageKind.Configured => Check(new Configured(Epoch(), Configuration(), Status())),
         _ => throw new ArgumentOutOfRangeException(nameof(kind), kind, "not a message"),
@@ -250,6 +256,9 @@ internal sealed class RandomMessages(int seed)
             MessageLimits.RegionsPerVersionPage,
             (first, count) => new VersionRun(first, count, Sequence()))),
     };
+
+    private MessageList<VersionRun> NextHoles() =>
+        new(Runs(MessageLimits.MaxHoleRuns, (first, count) => new VersionRun(first, count, Sequence())));
 
     private EpochStart NextEpochStart()
     {

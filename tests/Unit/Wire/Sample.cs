@@ -59,6 +59,8 @@ internal static class Rewriting
         MessageKind.CopyChunk => MessageWriter.Write(head.Read<CopyChunk>(), destination),
         MessageKind.Copied => MessageWriter.Write(head.Read<Copied>(), destination),
         MessageKind.RegionDone => MessageWriter.Write(head.Read<RegionDone>(), destination),
+        MessageKind.HolesRequest => MessageWriter.Write(head.Read<HolesRequest>(), destination),
+        MessageKind.Holes => MessageWriter.Write(head.Read<Holes>(), destination),
         MessageKind.Configure => MessageWriter.Write(head.Read<Configure>(), destination),
         MessageKind.Configured => MessageWriter.Write(head.Read<Configured>(), destination),
         _ => throw new ArgumentException($"{head.Kind}", nameof(head)),

@@ -1,0 +1,62 @@
+using Ublk.Tests.Simulation.Cluster;
+
+namespace Ublk.Tests.Simulation.Tests;
+
+/// <content>Regions without data: rule 26.</content>
+public sealed partial class ScheduleTests
+{
+    private static void DiscardWithout(ClusterHistory history, int away, int block)
+    {
+        history.LeaveOut(away);
+        history.Discard(block, 1);
+        history.Done();
+        history.FlushDone();
+        history.RestOthers(away);
+    }
+
+    private static void AHoleIsNotRead(ClusterHistory history)
+    {
+        history.Serve(0);
+        DiscardWithout(history, 2, One);
+        history.Heal(2);
+        history.Until(() => history.Volume!.Replicas.Counting.Has(2));
+        history.Scrub();
+        ClusterHistory.Expect(
+            Enumerable.Range(0, 3).All(place => history[place].Image.ReadBytes == 0), "nothing is read");
+    }
+
+    private static void StaleDataUnderAHoleIsRemoved(ClusterHistory history)
+    {
+        history.Serve(0);
+        history.WriteDone(One);
+        history.Rest();
+        DiscardWithout(history, 2, One);
+        history.Heal(2);
+        history.Until(() => history.Volume!.Replicas.Counting.Has(2));
+    }
+
+    // 2 has seen the hole, and applies a write there before it acts on that.
+    private static void AWriteMeetsAnOfferedHole(ClusterHistory history)
+    {
+        history.Serve(0);
+        DiscardWithout(history, 2, One);
+        history[2].SearchDelayNs = World.LatencyModel.Second;
+        history.Heal(2);
+        history.Until(() => history[2].Machine!.State.Missing.Count > 0);
+        history.Pass(500);
+        history.WriteDone(One);
+        history.Until(() => history.Volume!.Replicas.Counting.Has(2));
+        history.Rest();
+        ClusterHistory.Expect(
+            history[2].Machine!.State.Versions[1] == history[0].Machine!.State.Versions[1],
+            "the region has the version of the write");
+    }
+
+    private static void AScrubFindsDataInAHole(ClusterHistory history)
+    {
+        history.Serve(0);
+        history.TurnBit(1, One);
+        history.Scrub();
+        ClusterHistory.Expect(history.Writer.Scrubbed!.BlocksRepaired == 1, "the block is repaired");
+    }
+}
