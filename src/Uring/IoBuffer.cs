@@ -91,7 +91,7 @@ public readonly unsafe struct IoBuffer
     /// <summary>The same memory, as a part of a pool's block.</summary>
     internal IoBuffer AsPart() => new(_address, _length, _kindAndUnit | PartFlag, _index);
 
-    /// <summary>The same memory as a unit of a pool, which has at most 1024.</summary>
+    /// <summary>The same memory as a unit of a pool, which has at most 4096.</summary>
     internal IoBuffer InUnit(int unit) => new(_address, _length, Kind | (unit << KindBits), _index);
 
     internal static IoBuffer OfVectors(void* vectors, int count, int lengthBytes) =>

@@ -7,7 +7,7 @@ namespace Ublk.Uring;
 /// <param name="pool">The pool; lives longer than the account.</param>
 public sealed class PayloadAccount(PayloadPool pool)
 {
-    private readonly ushort[] _counts = new ushort[pool.PageCount];
+    private ushort[] _counts = new ushort[pool.PageCount];
 
     /// <summary>Blocks held; one that is held twice counts twice.</summary>
     public int Count { get; private set; }
@@ -16,7 +16,13 @@ public sealed class PayloadAccount(PayloadPool pool)
     /// <param name="buffer">The block, from its beginning.</param>
     public void Add(in IoBuffer buffer)
     {
-        _counts[pool.RentedPageOf(buffer)]++;
+        int page = pool.RentedPageOf(buffer);
+        if (page >= _counts.Length)
+        {
+            Array.Resize(ref _counts, pool.PageCount); // The pool was extended.
+        }
+
+        _counts[page]++;
         Count++;
     }
 
@@ -26,7 +32,7 @@ public sealed class PayloadAccount(PayloadPool pool)
     public void Remove(in IoBuffer buffer)
     {
         int page = pool.RentedPageOf(buffer);
-        if (_counts[page] == 0)
+        if (page >= _counts.Length || _counts[page] == 0)
         {
             throw new InvalidOperationException("this account does not hold the payload block");
         }

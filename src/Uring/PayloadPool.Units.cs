@@ -11,10 +11,11 @@ public sealed partial class PayloadPool
     private static readonly TimeSpan s_keepsBorrowed = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan s_asksAgain = TimeSpan.FromMilliseconds(1);
 
-    private readonly IoBuffer[] _units; // Empty where a unit has no memory now.
     private readonly int _ownUnits;
     private readonly Loans? _loans;
     private readonly BufferTable? _table;
+    private IoBuffer[] _units; // Empty where a unit has no memory now.
+    private int _unitCount; // The tables may be longer.
     private MemoryMapping? _arena;
     private bool _isRegistered;
     private ushort _tableIndex;
@@ -36,11 +37,14 @@ public sealed partial class PayloadPool
         : this(capacityBytes)
     {
         (_table, _ownUnits) = (loop.Buffers, ownUnits);
-        _loans = new Loans(stock, loop, new LoopTimer(OnTimer), new PayloadUnit?[_units.Length]);
+        _loans = new Loans(stock, loop, new LoopTimer(OnTimer)) { Units = new PayloadUnit?[_units.Length] };
     }
 
     /// <summary>0, or −errno when the arena could not be locked (it works, but may be paged out).</summary>
     public int LockResult { get; private set; }
+
+    /// <summary>Largest blocks that may be rented beyond the capacity.</summary>
+    public int ExtraUnits { get; private set; }
 
     /// <summary>
     /// Creates a pool that owns one largest block and borrows the rest from the process's stock. While the
@@ -69,6 +73,20 @@ public sealed partial class PayloadPool
     public static PayloadPool ForReplies(long capacityBytes, Loop loop) =>
         new(capacityBytes, loop, ownUnits: 0, SharedBufferPool.OfProcess);
 
+    /// <summary>Changes <see cref="ExtraUnits"/>. Blocks that are rented already stay so.</summary>
+    /// <param name="units">How many more; negative for fewer. The sum is at most 1024.</param>
+    /// <exception cref="InvalidOperationException">The pool does not borrow.</exception>
+    public void Extend(int units)
+    {
+        if (_loans is null)
+        {
+            throw new InvalidOperationException("a pool that owns all its memory cannot be extended");
+        }
+
+        ExtraUnits += units;
+        NotifyWaiters();
+    }
+
     /// <summary>Frees the pool's own memory until the next rent, if no block is rented.</summary>
     public void Trim()
     {
@@ -96,6 +114,30 @@ public sealed partial class PayloadPool
             Array.Clear(loans.Units);
             Array.Clear(_units);
         }
+    }
+
+    // One at a time, and only when no other is free, so that the units with memory stay the first.
+    private bool TryAddUnit()
+    {
+        if (_unitCount >= CapacityBytes / MaxBlockBytes + ExtraUnits)
+        {
+            return false;
+        }
+
+        if (_unitCount == _units.Length)
+        {
+            _loans!.Units = [.. _loans.Units, .. new PayloadUnit?[_unitCount]];
+            Array.Resize(ref _units, 2 * _unitCount);
+            Array.Resize(ref _next, PageCount);
+            Array.Resize(ref _previous, PageCount);
+            Array.Resize(ref _order, PageCount);
+            Array.Resize(ref _isFree, PageCount);
+            Array.Resize(ref _shares, PageCount);
+            _order.AsSpan(PageCount / 2).Fill(None);
+        }
+
+        Push(_unitCount++ << MaxOrder, MaxOrder);
+        return true;
     }
 
     private bool TryProvide(int unit)
@@ -205,8 +247,10 @@ public sealed partial class PayloadPool
     }
 
     /// <summary>What a pool has borrowed, by unit, and the timer that returns it or asks again.</summary>
-    private sealed record Loans(SharedBufferPool Stock, Loop Loop, LoopTimer Timer, PayloadUnit?[] Units)
+    private sealed record Loans(SharedBufferPool Stock, Loop Loop, LoopTimer Timer)
     {
+        public required PayloadUnit?[] Units { get; set; }
+
         public bool IsRefused { get; set; }
     }
 }

@@ -52,10 +52,10 @@ public sealed partial class PayloadPool : IDisposable
     /// </summary>
     public Predicate<PayloadPool>? Postpones { get; set; }
 
-    /// <summary>The most bytes that can be rented at once.</summary>
+    /// <summary>The most bytes that can be rented at once, without <see cref="ExtraUnits"/>.</summary>
     public long CapacityBytes { get; }
 
-    /// <summary>Bytes not rented.</summary>
+    /// <summary>Bytes not rented; negative while more than the capacity is.</summary>
     public long FreeBytes { get; private set; }
 
     /// <summary>Takes a block; false when there is none, or when others wait already.</summary>
@@ -77,7 +77,13 @@ public sealed partial class PayloadPool : IDisposable
             found++;
         }
 
-        if (found > MaxOrder || (_waiters.Count > 0 && !_isNotifying) ||
+        if (found > MaxOrder && TryAddUnit())
+        {
+            found = MaxOrder;
+        }
+
+        bool isAllowed = FreeBytes + (long)ExtraUnits * MaxBlockBytes >= MinBlockBytes << order;
+        if (found > MaxOrder || !isAllowed || (_waiters.Count > 0 && !_isNotifying) ||
             !HasMemory(_heads[found] >> MaxOrder))
         {
             buffer = default;
@@ -216,7 +222,8 @@ public sealed partial class PayloadPool : IDisposable
         (_order, _isFree, _shares) = (new sbyte[pages], new bool[pages], new ushort[pages]);
         Array.Fill(_order, (sbyte)None);
         Array.Fill(_heads, None);
-        for (int unit = (pages >> MaxOrder) - 1; unit >= 0; unit--)
+        _unitCount = pages >> MaxOrder;
+        for (int unit = _unitCount - 1; unit >= 0; unit--)
         {
             Push(unit << MaxOrder, MaxOrder);
         }

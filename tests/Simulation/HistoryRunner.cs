@@ -26,6 +26,7 @@ internal sealed class HistoryRunner
     private long _secondLosses;
     private long _snapshots;
     private long _holesSkipped;
+    private long _backlogs;
     private long _excluding;
     private long _imagesRefused;
     private long _ringsCutOff;
@@ -96,6 +97,7 @@ internal sealed class HistoryRunner
             _secondLosses += history.HasSecondLoss ? 1 : 0;
             _snapshots += history.Snapshots;
             _holesSkipped += history.HolesSkipped;
+            _backlogs += history.Backlogs > 0 ? 1 : 0;
             _excluding += history.Exclusions > 0 ? 1 : 0;
             _imagesRefused += history.ImagesRefused;
             _ringsCutOff += history.RingsCutOff;
@@ -147,6 +149,7 @@ internal sealed class HistoryRunner
         double perMinute = _done / Math.Max(time.TotalMinutes, 1e-9);
         Console.WriteLine(
             $"{_done} histories from seed {_first}, {_secondLosses} with a second loss, " +
+            $"{_backlogs} with a backlog that was caught up, " +
             $"{_excluding} with an exclusion, {_snapshots} snapshots, {_imagesRefused} lost images, " +
             $"{_holesSkipped} holes that no resync copied, " +
             $"{_ringsCutOff} crashes during a move to a longer ring, " +

@@ -29,9 +29,10 @@ internal enum HistoryKind
 /// <param name="ImagesRefused">How many images were lost, and refused when they were opened.</param>
 /// <param name="LossesTold">How often the host was told that a power cut may have taken its writes.</param>
 /// <param name="RingsCutOff">How often a kill or a power cut came during the move to a longer ring.</param>
+/// <param name="Backlogs">How often a replica has caught up from a backlog at the writer.</param>
 internal readonly record struct SimulatedHistory(
     ulong Fingerprint, bool HasSecondLoss, int Snapshots, int Exclusions, int Batches, int ImagesRefused,
-    int LossesTold, int RingsCutOff)
+    int LossesTold, int RingsCutOff, int Backlogs)
 {
     /// <inheritdoc cref="ClusterWorld.HolesSkipped"/>
     public int HolesSkipped { get; init; }

@@ -114,6 +114,9 @@ internal sealed partial record SimulationOptions
     /// <summary>Bytes of the write window.</summary>
     public long WindowBytes { get; init; } = 4 << 20;
 
+    /// <summary>Bytes by which the window may grow.</summary>
+    public long BacklogBytes { get; init; }
+
     /// <summary>Whether a replica often lacks memory for a long reply, and sometimes for any.</summary>
     public bool IsMemoryScarce { get; init; }
 
@@ -277,8 +280,16 @@ internal sealed partial record SimulationOptions
             },
             MaxFaultPauseNs = pause,
             _weights = weights,
-        };
+        }.WithBacklogs();
     }
+
+    // Like batches, only above a million. A short window and patience make backlogs common.
+    private SimulationOptions WithBacklogs() => Seed <= 1_000_000 || Seed % 5 > 2 ? this : this with
+    {
+        BacklogBytes = 32L << 10 << (int)(Seed % 7),
+        WindowOperations = 4 << (int)(Seed % 5),
+        SilenceLimitMs = 200 + (int)(Seed % 11) * 300,
+    };
 
     // The same disks, network and habits of the host, with a replica to spare. Outages and leases are short:
     // waiting costs the simulator as much as working.

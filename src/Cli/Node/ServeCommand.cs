@@ -25,7 +25,8 @@ internal static class ServeCommand
         ]),
         new("Performance",
         [
-            "--window", "--pacing", "--polling", "--batching", "--fast-records", "--direct", "--loops",
+            "--window", "--backlog",
+            "--pacing", "--polling", "--batching", "--fast-records", "--direct", "--loops",
             "--processor",
         ]),
     ];
@@ -49,6 +50,7 @@ internal static class ServeCommand
         Setting("peers", "Current addresses of other nodes, with commas; one is needed after all nodes " +
             "have changed theirs"),
         Setting("window", "Memory for writes in flight, per attached volume (default: 32M)"),
+        Setting("backlog", "Memory for writes that paused replicas still need, or off (default: 512M)"),
         Setting("pacing", "Whether bulk writes, resyncs, and copies and reads of snapshots yield to other " +
             "requests on this node: on (default) or off"),
         Setting("polling", "Whether a busy I/O thread polls for a moment before it sleeps, which trades " +

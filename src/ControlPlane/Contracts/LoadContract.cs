@@ -18,8 +18,17 @@ internal sealed record NodeCounters(
 /// <param name="Volume">Its name.</param>
 /// <param name="Requests">The answered requests, by kind.</param>
 /// <param name="Waiting">The requests that are not answered yet, by reason.</param>
+/// <param name="Departures">How often replicas left the stream, by reason; null before release 0.4.</param>
 internal sealed record VolumeCounters(
-    string Volume, IReadOnlyList<RequestCounters> Requests, IReadOnlyList<WaitingRequests> Waiting);
+    string Volume, IReadOnlyList<RequestCounters> Requests, IReadOnlyList<WaitingRequests> Waiting,
+    IReadOnlyList<StreamDepartures>? Departures = null);
+
+/// <summary>How often a volume has stopped sending its writes to a replica, for one reason.</summary>
+/// <param name="Reason">
+/// slow: it fell too far behind; disconnected: its session ended; failed: it could not apply a write.
+/// </param>
+/// <param name="Count">How often.</param>
+internal sealed record StreamDepartures(string Reason, long Count);
 
 /// <summary>The answered requests of one kind.</summary>
 /// <param name="Kind">read, write, flush, discard or write-zeroes.</param>

@@ -54,6 +54,9 @@ internal sealed record NodeSettings
     /// <summary>Bytes for writes in flight, for each attached volume.</summary>
     public required long WindowBytes { get; init; }
 
+    /// <summary>Bytes for writes that paused replicas still need, for all volumes together.</summary>
+    public long BacklogBytes { get; init; }
+
     /// <summary>Whether image I/O bypasses the page cache.</summary>
     public required DirectMode Direct { get; init; }
 
@@ -138,6 +141,7 @@ internal sealed record NodeSettings
             SnapshotRoom = SnapshotRoomOf(configuration),
             WindowBytes = Parse(configuration, "window", 32L << 20, TryWindow,
                 $"a size of {Sizes.Format(MinWindowBytes)} to {Sizes.Format(MaxWindowBytes)}"),
+            BacklogBytes = Parse(configuration, "backlog", 512L << 20, TryBacklog, "8M to 64G, or off"),
             Direct = Parse(configuration, "direct", DirectMode.Auto, TryEnum, "auto, on or off"),
             Pacing = Parse(configuration, "pacing", OnOff.On, TryEnum, "on or off"),
             Batching = Parse(configuration, "batching", OnOff.On, TryEnum, "on or off"),
@@ -240,7 +244,7 @@ internal sealed record NodeSettings
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
             "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills", "pacing",
             "web", "notify", "notify-severity", "telemetry", "polling", "remote", "snapshot-room", "batching",
-            "fast-records", "status-timeout", "rebuild-slots",
+            "fast-records", "status-timeout", "rebuild-slots", "backlog",
         ];
 
     private delegate bool Parser<T>(string text, out T value);
@@ -343,6 +347,13 @@ internal sealed record NodeSettings
 
     private static bool TryWindow(string text, out long bytes) =>
         Sizes.TryParse(text, out bytes) && bytes is >= MinWindowBytes and <= MaxWindowBytes;
+
+    private static bool TryBacklog(string text, out long bytes)
+    {
+        bytes = 0;
+        return text.Equals("off", StringComparison.OrdinalIgnoreCase) ||
+            (Sizes.TryParse(text, out bytes) && bytes is >= MinWindowBytes and <= 64L << 30);
+    }
 
     private static bool TryEnum<T>(string text, out T value) where T : struct, Enum =>
         Enum.TryParse(text, ignoreCase: true, out value) && text.Trim().All(char.IsAsciiLetter);

@@ -13,6 +13,7 @@ using Ublk.Node.Peers;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
 using Ublk.Node.Volumes.Devices;
+using Ublk.Replication.Runtime;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Sessions;
 
@@ -220,6 +221,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
             Run = run,
             Hook = new VolumeHook(settings.Hook, run, context.Events, log, time),
             WindowBytes = settings.WindowBytes,
+            Backlog = settings.BacklogBytes > 0 ? new BacklogBudget(settings.BacklogBytes) : null,
             BatchDelay = settings.BatchDelay,
             Events = context.Events,
             Log = log,

@@ -24,6 +24,7 @@ internal static class ShownSettings
         ["data-address"] = settings.DataAddress,
         ["peers"] = string.Join(',', settings.Peers),
         ["window"] = Sizes.Format(settings.WindowBytes),
+        ["backlog"] = settings.BacklogBytes > 0 ? Sizes.Format(settings.BacklogBytes) : "off",
         ["pacing"] = ValueWords.Of(settings.Pacing),
         ["polling"] = ValueWords.Of(settings.Polling),
         ["batching"] = ValueWords.Of(settings.Batching),

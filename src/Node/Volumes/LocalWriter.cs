@@ -247,5 +247,6 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         Contention = places.FirstOrDefault(place => place.Local is not null)?.Local!.Contention ??
             _seat!.Home.Replicas.Contention,
         BatchDelay = host.BatchDelay,
+        Backlog = host.Backlog,
     };
 }

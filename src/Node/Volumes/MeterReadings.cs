@@ -2,6 +2,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.Frontend.Targets;
 using Ublk.Replication.Meters;
 using Ublk.Replication.Runtime;
+using Ublk.Replication.State;
 using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Volumes;
@@ -27,6 +28,11 @@ internal static class MeterReadings
                 new("replicas", waiting.Replicas), new("pacing", waiting.Pacing),
                 new("quorum", waiting.Quorum), new("recovery", waiting.Recovery),
                 .. limited,
+            ],
+            [
+                new("slow", volume.DeparturesFor(LeaveReason.TooSlow)),
+                new("disconnected", volume.DeparturesFor(LeaveReason.Disconnected)),
+                new("failed", volume.DeparturesFor(LeaveReason.Failed)),
             ]);
     }
 

@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Ublk;
+using Ublk.Replication.Runtime;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Volumes;
@@ -40,6 +41,9 @@ internal sealed record VolumeServices
 
     /// <summary>Bytes for the payload of the host's writes, for each attached volume.</summary>
     public required long WindowBytes { get; init; }
+
+    /// <inheritdoc cref="ClusterVolumeOptions.Backlog"/>
+    public BacklogBudget? Backlog { get; init; }
 
     /// <summary>How long a short write may wait before it is sent to a spare replica.</summary>
     public required TimeSpan BatchDelay { get; init; }

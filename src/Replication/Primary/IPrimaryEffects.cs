@@ -38,6 +38,15 @@ public interface IPrimaryEffects
     /// <param name="replicas">Their places; never that of the local replica.</param>
     void Cork(ReplicaMask replicas);
 
+    /// <inheritdoc cref="IVolumeEffects.HoldAbove"/>
+    void HoldAbove(int replica, ulong sequence);
+
+    /// <inheritdoc cref="IVolumeEffects.Borrow"/>
+    long Borrow(long bytes);
+
+    /// <summary>A replica has left the stream while the volume was served.</summary>
+    void LeftStream(LeaveReason reason);
+
     /// <summary>
     /// End a session; ends with <see cref="VolumePrimary.OnSessionEnded"/>. The driver opens the next one.
     /// </summary>

@@ -110,6 +110,11 @@ public sealed partial class VolumePrimary : IVolumeEffects
         SetClock(now);
         _isOpen[place] = false;
         _promotion.OnLost(place);
+        if (_volume is { Stage: VolumeStage.Serving } && _volume.Replicas.InStream.Has(place) && Knows(place))
+        {
+            _effects.LeftStream(LeaveReason.Disconnected);
+        }
+
         if (_volume is not null)
         {
             _volume.OnReplicaLost(place, now);
@@ -295,6 +300,10 @@ public sealed partial class VolumePrimary : IVolumeEffects
 
     void IVolumeEffects.Cork(ReplicaMask replicas) => _effects.Cork(replicas);
 
+    void IVolumeEffects.HoldAbove(int replica, ulong sequence) => _effects.HoldAbove(replica, sequence);
+
+    long IVolumeEffects.Borrow(long bytes) => _effects.Borrow(bytes);
+
     void IVolumeEffects.CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter) =>
         _admissions.CopyFirst(offsetBytes, lengthBytes, waiter);
 
@@ -312,9 +321,12 @@ public sealed partial class VolumePrimary : IVolumeEffects
         int replica, ulong read, long offsetBytes, in IoBuffer buffer, ulong acknowledged) =>
         _reads.Ask(replica, read, offsetBytes, buffer, acknowledged);
 
-    void IVolumeEffects.LeaveStream(int replica, LeaveReason reason) =>
+    void IVolumeEffects.LeaveStream(int replica, LeaveReason reason)
+    {
+        _effects.LeftStream(reason);
         _effects.Close(replica, reason == LeaveReason.Failed ? CloseReason.Failed : CloseReason.Overloaded,
             "the replica will be brought up to date by a resync");
+    }
 
     void IVolumeEffects.ReleasePayload(in IoBuffer payload) => _effects.ReleasePayload(payload);
 

@@ -70,6 +70,9 @@ public sealed record ClusterVolumeOptions
     /// <summary>How long a short write may wait before it is sent to a spare replica.</summary>
     public TimeSpan BatchDelay { get; init; }
 
+    /// <summary>What the window grows from while a replica pauses; null if it never does.</summary>
+    public BacklogBudget? Backlog { get; init; }
+
     /// <summary>Lease in milliseconds.</summary>
     public int LeaseMs { get; init; } = 2000;
 

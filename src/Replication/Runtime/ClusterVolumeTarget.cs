@@ -65,7 +65,7 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
         }
 
         var volume = new ClusterVolumeTarget(options, local, loop, pool, time);
-        volume.Start(local?.Replica, options.Tick, options.StopLimit);
+        volume.Start(local?.Replica, options.Tick, options.StopLimit, options.Backlog);
         for (int place = 0; place < volume.Links.Length; place++)
         {
             (volume.Links[place] as PeerLink)?.Start(place, volume.Writer);
@@ -180,6 +180,7 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
                 ChecksLocalReads = _options.HasChecksums,
                 AcknowledgesDurable = _options.AcknowledgesDurable,
                 OnQuorumLoss = _options.OnQuorumLoss,
+                BacklogLimit = _options.Backlog is null ? 0 : Serving.SilenceLimit,
                 BatchDelay = (long)_options.BatchDelay.TotalNanoseconds,
             },
         });

@@ -11,8 +11,8 @@ internal sealed class LocalLink(LocalReplica replica, VolumeMemory memory) : IRe
 {
     private const int None = -1;
 
-    private readonly MessageQueue _toReplica = new(memory);
-    private readonly MessageQueue _toWriter = new(memory);
+    private readonly MessageQueue _toReplica = new(memory.Return);
+    private readonly MessageQueue _toWriter = new(memory.Return);
     private int _session = None;
     private int _ended = None;
     private bool _mustTellReplica;

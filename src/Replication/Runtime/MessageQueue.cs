@@ -3,17 +3,22 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Runtime;
 
+/// <summary>Gives back one share of a block.</summary>
+internal delegate void ReleasePayload(in IoBuffer payload);
+
 /// <summary>
-/// The ordered messages in one direction of an in-process link. Heads are encoded in the wire format, so both
-/// ends see what a remote peer would send; payloads pass by reference. Used on one thread; does not allocate
-/// after reaching its peak size.
+/// Ordered messages that wait in this process. Heads are encoded in the wire format, so the receiver sees
+/// what a remote peer would send; payloads pass by reference. Used on one thread; does not allocate after
+/// reaching its peak size.
 /// </summary>
-internal sealed class MessageQueue(VolumeMemory memory)
+/// <param name="release">Returns the payload of a dropped message.</param>
+internal sealed class MessageQueue(ReleasePayload release)
 {
     private const int InitialBytes = 16 << 10;
 
     private readonly Queue<Frame> _frames = new(64);
     private byte[] _bytes = new byte[InitialBytes];
+    private int _start;
     private int _end;
 
     /// <summary>Whether no message is queued.</summary>
@@ -30,7 +35,7 @@ internal sealed class MessageQueue(VolumeMemory memory)
         }
 
         int length = MessageWriter.Write(message, _bytes.AsSpan(_end));
-        _frames.Enqueue(new Frame(_end, length, payload));
+        _frames.Enqueue(new Frame(length, payload));
         _end += length;
     }
 
@@ -41,7 +46,8 @@ internal sealed class MessageQueue(VolumeMemory memory)
     {
         Frame frame = _frames.Dequeue();
         payload = frame.Payload;
-        MessageHead head = MessageParser.Parse(_bytes.AsSpan(frame.At, frame.LengthBytes));
+        MessageHead head = MessageParser.Parse(_bytes.AsSpan(_start, frame.LengthBytes));
+        _start += frame.LengthBytes;
         return head.Outcome == ParseOutcome.Complete && head.PayloadBytes == payload.LengthBytes
             ? head
             : throw new InvalidOperationException(
@@ -50,19 +56,28 @@ internal sealed class MessageQueue(VolumeMemory memory)
     }
 
     /// <summary>The message that was taken has been dealt with.</summary>
-    public void Done() => _end = IsEmpty ? 0 : _end;
+    public void Done()
+    {
+        // A backlog may not become empty for a long time.
+        if (IsEmpty || _start > _bytes.Length / 2)
+        {
+            _bytes.AsSpan(_start.._end).CopyTo(_bytes);
+            (_start, _end) = (0, _end - _start);
+        }
+    }
 
     /// <summary>Drops all queued messages.</summary>
     public void Clear()
     {
         while (_frames.TryDequeue(out Frame frame))
         {
+            _start += frame.LengthBytes;
             if (frame.Payload.LengthBytes > 0)
             {
-                memory.Return(frame.Payload);
+                release(frame.Payload);
             }
         }
     }
 
-    private readonly record struct Frame(int At, int LengthBytes, IoBuffer Payload);
+    private readonly record struct Frame(int LengthBytes, IoBuffer Payload);
 }

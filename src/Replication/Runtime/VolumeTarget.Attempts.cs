@@ -109,10 +109,12 @@ public abstract partial class VolumeTarget
     /// <param name="local">The replica that the host reads; null without one.</param>
     /// <param name="tick">The interval of the timer.</param>
     /// <param name="stopLimit">How long an orderly stop may wait for the host's requests.</param>
-    private protected void Start(LocalReplica? local, TimeSpan tick, TimeSpan stopLimit)
+    /// <param name="budget">What the window grows from; null if it never does.</param>
+    private protected void Start(
+        LocalReplica? local, TimeSpan tick, TimeSpan stopLimit, BacklogBudget? budget = null)
     {
         (_tick, _stopLimit) = (tick, stopLimit);
-        Writer = new WriterDriver(Loop, Turn, Memory, Links, local, this);
+        Writer = new WriterDriver(Loop, Turn, Memory, Links, local, this) { Budget = budget };
         Turn.Add(Writer);
         AskForEpoch(default);
         Loop.Schedule(_timer, tick);
@@ -172,7 +174,7 @@ public abstract partial class VolumeTarget
         Turn.Begin();
         if (Writer.HasBegun)
         {
-            Primary.OnTick(Now);
+            Writer.OnTick();
         }
 
         if (Now >= _nextAttemptAt && !IsStopping)

@@ -148,6 +148,9 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
         return await scrub.ConfigureAwait(false);
     }
 
+    /// <summary>How often replicas have left the stream for a reason. Any thread.</summary>
+    public long DeparturesFor(LeaveReason reason) => Writer.DeparturesFor(reason);
+
     /// <summary>The state of the writer and the replicas, for diagnosing a failure.</summary>
     public virtual string Describe() =>
         $"epoch {Epoch}, {Stage}, counting {Volume?.Replicas.Counting}, in stream " +

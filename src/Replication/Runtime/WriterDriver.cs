@@ -24,6 +24,8 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     private readonly List<(BlockRequest Request, IBlockCompletion Completion)> _left = [];
     private readonly LoopTimer _alarm;
     private readonly PeersFirst _peersFirst;
+    private readonly MessageBacklogs _backlogs;
+    private readonly long[] _departures = new long[Enum.GetValues<LeaveReason>().Length];
     private VolumePrimary? _primary;
     private Epoch _served;
     private HistoryPoint? _unflushed;
@@ -46,6 +48,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         _local = local;
         _home = home;
         _payloads = new PayloadHolder(memory);
+        _backlogs = new MessageBacklogs(this, memory.Return);
         _alarm = new LoopTimer(OnAlarm);
         _peersFirst = new PeersFirst(loop, turn, links);
         if (local is not null)
@@ -53,6 +56,9 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
             local.Reader = this;
         }
     }
+
+    /// <summary>What the window grows from; null if it never does.</summary>
+    public BacklogBudget? Budget { get; init; }
 
     /// <summary>The state machine of the current attempt.</summary>
     public VolumePrimary Primary => _primary!;
@@ -106,7 +112,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         }
 
         TakeLeft();
-        _payloads.ReturnAll();
+        ReturnMemory();
         _primary = new VolumePrimary(options, this);
     }
 
@@ -118,6 +124,26 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
             _left.FindAll(left => left.Request.Operation != BlockOperation.Read);
         _ = _left.RemoveAll(left => left.Request.Operation != BlockOperation.Read);
         changes.ForEach(left => left.Completion.OnBlockCompleted(left.Request.Token, BlockStatus.IoError));
+    }
+
+    /// <inheritdoc cref="VolumeTarget.DeparturesFor"/>
+    public long DeparturesFor(LeaveReason reason) => Volatile.Read(ref _departures[(int)reason]);
+
+    /// <summary>Handles a timer tick, once an attempt was begun.</summary>
+    public void OnTick()
+    {
+        Primary.OnTick(Now);
+        _backlogs.Trim(Now);
+    }
+
+    /// <inheritdoc/>
+    public long Borrow(long bytes) => Budget?.Lend(_memory.Host!, bytes) ?? 0;
+
+    private void ReturnMemory()
+    {
+        _backlogs.DropAll();
+        _payloads.ReturnAll();
+        _ = Borrow(0);
     }
 
     private void TakeLeft() =>
@@ -227,6 +253,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     public void OnSessionEnded(int place)
     {
         Primary.OnSessionEnded(place, Now);
+        _backlogs.Drop(place);
         _home.OnSessionEnded(place);
     }
 
@@ -239,7 +266,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         TakeLeft();
         _left.ForEach(left => left.Completion.OnBlockCompleted(left.Request.Token, BlockStatus.Gone));
         _left.Clear();
-        _payloads.ReturnAll();
+        ReturnMemory();
         if (_local?.Reader == this)
         {
             _local.Reader = null;
@@ -312,7 +339,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     {
         if (_links[replica].IsOpen)
         {
-            _links[replica].Send(message);
+            SendOrHold(replica, message, default);
         }
     }
 
@@ -321,7 +348,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         if (_links[replica].IsOpen)
         {
             _memory.Share(payload);
-            _links[replica].Send(message, payload);
+            SendOrHold(replica, message, payload);
         }
     }
 
@@ -329,9 +356,31 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     {
         if (_links[replica].IsOpen)
         {
-            _links[replica].Send(message, _memory.CopyOf(payload));
+            SendOrHold(replica, message, _memory.CopyOf(payload));
         }
     }
+
+    private void SendOrHold<T>(int place, in T message, in IoBuffer payload)
+        where T : struct, IMessage<T>, allows ref struct
+    {
+        if (_backlogs.Holds(place, T.Kind))
+        {
+            _backlogs.Put(place, message, payload);
+        }
+        else if (payload.LengthBytes > 0)
+        {
+            _links[place].Send(message, payload);
+        }
+        else
+        {
+            _links[place].Send(message);
+        }
+    }
+
+    void IPrimaryEffects.HoldAbove(int replica, ulong sequence) =>
+        _backlogs.HoldAbove(replica, sequence, Now);
+
+    void IPrimaryEffects.LeftStream(LeaveReason reason) => _departures[(int)reason]++;
 
     void IPrimaryEffects.Cork(ReplicaMask replicas)
     {

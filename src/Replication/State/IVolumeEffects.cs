@@ -49,6 +49,18 @@ public interface IVolumeEffects
     /// <summary>Let writes to these replicas wait, and send what waits for all others.</summary>
     void Cork(ReplicaMask replicas);
 
+    /// <summary>
+    /// Keeps the operations above a sequence at the writer, with all messages that follow them except
+    /// heartbeats, and sends those before. The end of the session drops them and ends the hold.
+    /// </summary>
+    /// <param name="replica">The replica's place.</param>
+    /// <param name="sequence">The sequence; the highest value ends the hold.</param>
+    void HoldAbove(int replica, ulong sequence);
+
+    /// <summary>Sets how much of the node's memory the window has beyond its own.</summary>
+    /// <returns>What it has now, which may be less than it has asked for.</returns>
+    long Borrow(long bytes);
+
     /// <summary>Copies a range first to the replicas that miss it, because a request waits for it.</summary>
     void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter);
 
@@ -133,6 +145,12 @@ public sealed record VolumeOptions
 
     /// <summary>Bytes of the window.</summary>
     public long WindowBytes { get; init; } = 64L << 20;
+
+    /// <summary>The window may grow until its oldest operation is this old, in ticks; 0 for never.</summary>
+    public long BacklogLimit { get; init; }
+
+    /// <summary>A full window grows when no operation has left it for this long, in ticks.</summary>
+    public long PauseLimit { get; init; } = 10_000_000;
 
     /// <summary>Requests of the host at once.</summary>
     public int MaxRequests { get; init; } = 256;

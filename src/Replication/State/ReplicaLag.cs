@@ -34,6 +34,10 @@ internal struct ReplicaLag
         Operations--;
     }
 
+    /// <summary>Whether it has answered nothing for too long, although it had something to answer.</summary>
+    public readonly bool IsSilent(WriteWindow window, long silenceLimit, long now) =>
+        now - Math.Max(AnsweredAt, window[window.Base].SequencedAt) > silenceLimit;
+
     /// <summary>
     /// Whether the host may wait for this replica, which alone keeps the window full. It may take 1.5 times
     /// as long as the others did for the window's current content. So a replica that is slightly or briefly
@@ -42,9 +46,7 @@ internal struct ReplicaLag
     /// <param name="silenceLimit">A replica that is silent for longer counts as stalled; in ticks.</param>
     public bool KeepsPace(WriteWindow window, long silenceLimit, long now)
     {
-        // Time with nothing to answer does not count as silence.
-        long oldest = window[window.Base].SequencedAt;
-        if (now - Math.Max(AnsweredAt, oldest) > silenceLimit)
+        if (IsSilent(window, silenceLimit, now))
         {
             return false;
         }
@@ -52,7 +54,7 @@ internal struct ReplicaLag
         if (window.Base > _goal)
         {
             _goal = window.Next - 1;
-            _deadline = now + (now - oldest) / 2 * 3;
+            _deadline = now + (now - window[window.Base].SequencedAt) / 2 * 3;
         }
 
         return now <= _deadline;

@@ -12,9 +12,12 @@ internal sealed class VolumeAlarm(IVolumeEffects effects)
     /// <summary>When the spare replicas get the writes that wait for them.</summary>
     public long BatchDueAt { get; set => Change(ref field, value); } = Never;
 
+    /// <summary>When a replica that keeps the window full counts as paused.</summary>
+    public long PausedAt { get; set => Change(ref field, value); } = Never;
+
     private void Change(ref long deadline, long at)
     {
         deadline = at;
-        effects.SetAlarm(Math.Min(SyncLateAt, BatchDueAt));
+        effects.SetAlarm(Math.Min(Math.Min(SyncLateAt, BatchDueAt), PausedAt));
     }
 }

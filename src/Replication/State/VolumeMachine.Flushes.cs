@@ -30,6 +30,11 @@ public sealed partial class VolumeMachine
     public void OnAlarm(long now)
     {
         _clock.Now = now;
+        if (_writes.Growth.TryTakeAlarm() && Stage is VolumeStage.Serving or VolumeStage.Releasing)
+        {
+            _writes.Pump();
+        }
+
         Settle();
     }
 

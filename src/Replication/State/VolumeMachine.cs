@@ -42,7 +42,7 @@ public sealed partial class VolumeMachine
         var alarm = new VolumeAlarm(effects);
         _flushes = new VolumeFlushes(options, firstSequence, _requests, _replicas, _clock, alarm, effects);
         _writes = new VolumeWrites(
-            options, _requests, _replicas, firstSequence, _flushes, reading, local, _clock, effects)
+            options, _requests, _replicas, firstSequence, _flushes, reading, local, _clock, alarm, effects)
         {
             OnAcknowledged = first => _reads!.WakeChain(first, _clock.Now),
             Batching = new WriteBatching(options, _replicas, local, alarm, effects),
@@ -243,6 +243,7 @@ public sealed partial class VolumeMachine
     public void OnTick(long now)
     {
         _clock.Now = now;
+        _writes.EndStalledBacklogs();
         if (Stage is VolumeStage.Fenced or VolumeStage.Released or VolumeStage.GivenUp)
         {
             return;
@@ -314,7 +315,7 @@ public sealed partial class VolumeMachine
     {
         if (_requests[slot].WaitsFor != 0)
         {
-            _writes.StopWaiting(id, slot);
+            _reads.StopWaiting(id, slot);
         }
 
         _requests.Answer(slot, status);

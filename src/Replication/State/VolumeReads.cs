@@ -112,6 +112,31 @@ internal sealed class VolumeReads
         }
     }
 
+    /// <summary>Removes a read that has timed out from its operation's wait list.</summary>
+    /// <param name="id">The request.</param>
+    public void StopWaiting(ulong id, int slot)
+    {
+        ref WindowOperation operation = ref _writes.Window[_requests[slot].WaitsFor];
+        ulong next = _requests[slot].NextWaiter;
+        if (operation.FirstWaiter == id)
+        {
+            operation.FirstWaiter = next;
+            return;
+        }
+
+        ulong before = operation.FirstWaiter;
+        while (_requests.TryFind(before, out int other))
+        {
+            if (_requests[other].NextWaiter == id)
+            {
+                _requests[other].NextWaiter = next;
+                return;
+            }
+
+            before = _requests[other].NextWaiter;
+        }
+    }
+
     /// <summary>A source has answered, or has gone.</summary>
     /// <param name="id">The request.</param>
     /// <param name="source">The source's place.</param>
@@ -190,7 +215,7 @@ internal sealed class VolumeReads
                 }
 
                 _effects.ReadFromPeer(
-                    source, id, read.OffsetBytes, read.Buffer, _writes.NeededFor(read, source));
+                    source, id, read.OffsetBytes, read.Buffer, NeededFor(read, source));
             }
         }
         else if (request.Tried.IsEmpty)
@@ -213,16 +238,39 @@ internal sealed class VolumeReads
         }
     }
 
-    // A lagging replica is already busy, and one with a full disk may not catch up. They are asked only if no
-    // other is left.
+    // A replica that lags or has a backlog is already busy, and one with a full disk may not catch up. They
+    // are asked only if no other is left.
     private int SourceFor(in BlockRequest read, ReplicaMask tried)
     {
         ReplicaMask full = _writes.OutOfRoom;
-        int source = _replicas.Counting.FirstOutside(tried | full, _local);
-        source = source >= 0 || full.IsEmpty ? source : _writes.WhoHasAll(read).FirstOutside(tried, _local);
+        int source = _replicas.Counting.FirstOutside(tried | full | _writes.Flow.Backlogged, _local);
+        source = source >= 0 ? source : _replicas.Counting.FirstOutside(tried | full, _local);
+        source = source >= 0 || full.IsEmpty ? source : WhoHasAll(read).FirstOutside(tried, _local);
         return source >= 0
             ? source : _replicas.WholeIn(read.OffsetBytes, read.LengthBytes).FirstOutside(tried, _local);
     }
+
+    /// <summary>The replicas that have applied all acknowledged operations in a read's range.</summary>
+    private ReplicaMask WhoHasAll(in BlockRequest read)
+    {
+        ReplicaMask whole = _replicas.Counting;
+        for (ulong sequence = _writes.Window.Base; sequence < _writes.Window.Next; sequence++)
+        {
+            ref WindowOperation operation = ref _writes.Window[sequence];
+            bool isOnRange = operation.OffsetBytes < read.OffsetBytes + read.LengthBytes &&
+                read.OffsetBytes < operation.OffsetBytes + operation.LengthBytes;
+            whole = isOnRange && operation.IsAcknowledged ? whole & operation.AnsweredBy : whole;
+        }
+
+        return whole;
+    }
+
+    /// <summary>
+    /// The sequence that a replica must have applied before it answers a read. One with a full disk may never
+    /// catch up, but can be read if it has applied everything in the range.
+    /// </summary>
+    private ulong NeededFor(in BlockRequest read, int source) =>
+        _writes.LacksRoom(source) && WhoHasAll(read).Has(source) ? 0 : _writes.Acknowledged;
 
     // The range to request next: the whole read, or the rest of a block.
     private static BlockRequest PartOf(ref HostRequest request)

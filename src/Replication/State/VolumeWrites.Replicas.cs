@@ -13,6 +13,7 @@ internal sealed partial class VolumeWrites
         _kept = _kept.Without(replica);
         _replicas.Move(replica, LinkStage.InStream, isCurrent);
         _replicas.Rewind(replica, applied);
+        Flow.Enter(replica);
 
         // What it says now replaces what it said before: an answer it has forgotten no longer counts.
         for (ulong sequence = Window.Base; sequence < Window.Next; sequence++)
@@ -31,7 +32,7 @@ internal sealed partial class VolumeWrites
 
             if (!hasIt)
             {
-                _effects.SendOperation(replica, operation, _replicas.Committed);
+                Flow.Send(replica, operation);
             }
         }
 
@@ -66,12 +67,7 @@ internal sealed partial class VolumeWrites
     /// <param name="common">The last sequence that it has, outside its missing regions.</param>
     public ulong PositionFor(ulong common)
     {
-        ulong last = Window.Next - 1, first = Window.Base;
-        while (first <= last && Window[first].IsAcknowledged)
-        {
-            first++;
-        }
-
+        ulong last = Window.Next - 1, first = Window.FirstOpen;
         return Math.Max(first - 1, Math.Min(common, last));
     }
 
@@ -121,5 +117,30 @@ internal sealed partial class VolumeWrites
     {
         _kept = default;
         Pump();
+    }
+
+    /// <summary>
+    /// Ends backlogs that stand still, even if no write waits. They hold the node's memory, and the reads and
+    /// configurations behind them would wait for ever.
+    /// </summary>
+    public void EndStalledBacklogs()
+    {
+        foreach (int place in Flow.Backlogged)
+        {
+            if (_lags[place].IsSilent(Window, _options.SilenceLimit, _clock.Now))
+            {
+                LeaveBehind(place);
+            }
+        }
+
+        _kept = Growth.IsOverdue ? default : _kept;
+        Growth.Trim();
+    }
+
+    private void LeaveBehind(int place)
+    {
+        Absences.Begin(place);
+        _replicas.Move(place, LinkStage.Behind, isCurrent: false);
+        _effects.LeaveStream(place, LeaveReason.TooSlow);
     }
 }

@@ -68,28 +68,6 @@ internal sealed partial class VolumeWrites
         }
     }
 
-    /// <summary>The replicas that have applied all acknowledged operations in a read's range.</summary>
-    public ReplicaMask WhoHasAll(in BlockRequest read)
-    {
-        ReplicaMask whole = _replicas.Counting;
-        for (ulong sequence = Window.Base; sequence < Window.Next; sequence++)
-        {
-            ref WindowOperation operation = ref Window[sequence];
-            bool isOnRange = operation.OffsetBytes < read.OffsetBytes + read.LengthBytes &&
-                read.OffsetBytes < operation.OffsetBytes + operation.LengthBytes;
-            whole = isOnRange && operation.IsAcknowledged ? whole & operation.AnsweredBy : whole;
-        }
-
-        return whole;
-    }
-
-    /// <summary>
-    /// The sequence that a replica must have applied before it answers a read. One with a full disk may never
-    /// catch up, but can be read if it has applied everything in the range.
-    /// </summary>
-    public ulong NeededFor(in BlockRequest read, int source) =>
-        LacksRoom(source) && WhoHasAll(read).Has(source) ? 0 : Acknowledged;
-
     /// <summary>Whether a replica's disk has no room for what it was sent.</summary>
     /// <param name="replica">Its place.</param>
     public bool LacksRoom(int replica) => _lags[replica].OutOfRoomAt > _replicas[replica].Applied;

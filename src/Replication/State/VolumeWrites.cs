@@ -29,7 +29,8 @@ internal sealed partial class VolumeWrites
     /// <param name="local">Place of the local replica; −1 without one.</param>
     public VolumeWrites(
         VolumeOptions options, HostRequests requests, ReplicaTable replicas, ulong firstSequence,
-        VolumeFlushes flushes, RangeIndex reading, int local, VolumeClock clock, IVolumeEffects effects)
+        VolumeFlushes flushes, RangeIndex reading, int local, VolumeClock clock, VolumeAlarm alarm,
+        IVolumeEffects effects)
     {
         _options = options;
         _requests = requests;
@@ -39,6 +40,8 @@ internal sealed partial class VolumeWrites
         _clock = clock;
         _reading = reading;
         Window = new WriteWindow(firstSequence, options.WindowOperations, options.WindowBytes);
+        Growth = new WindowGrowth(options, Window, replicas, clock, alarm, effects);
+        Flow = new FlowControl(Window, replicas, effects);
         Absences = new Absences(replicas, Window, isUsed: !options.ChecksLocalReads);
         _open = new RangeIndex(options.WindowOperations);
         _held = new Queue<ulong>(options.MaxRequests);
@@ -49,6 +52,12 @@ internal sealed partial class VolumeWrites
 
     /// <summary>The operations that some replica may still need.</summary>
     public WriteWindow Window { get; }
+
+    /// <summary>Decides how far the window may exceed its limits.</summary>
+    public WindowGrowth Growth { get; }
+
+    /// <summary>Decides which operations wait at the writer.</summary>
+    public FlowControl Flow { get; }
 
     /// <summary>The ranges that replicas may lack after leaving the stream.</summary>
     public Absences Absences { get; }
@@ -120,31 +129,6 @@ internal sealed partial class VolumeWrites
         return true;
     }
 
-    /// <summary>Removes a read that has timed out from its operation's wait list.</summary>
-    /// <param name="id">The request.</param>
-    public void StopWaiting(ulong id, int slot)
-    {
-        ref WindowOperation operation = ref Window[_requests[slot].WaitsFor];
-        ulong next = _requests[slot].NextWaiter;
-        if (operation.FirstWaiter == id)
-        {
-            operation.FirstWaiter = next;
-            return;
-        }
-
-        ulong before = operation.FirstWaiter;
-        while (_requests.TryFind(before, out int other))
-        {
-            if (_requests[other].NextWaiter == id)
-            {
-                _requests[other].NextWaiter = next;
-                return;
-            }
-
-            before = _requests[other].NextWaiter;
-        }
-    }
-
     /// <summary>A replica has answered an operation.</summary>
     /// <param name="replica">Its place, in the stream.</param>
     /// <param name="isApplied">It has applied it and its copy of the range is current.</param>
@@ -158,6 +142,7 @@ internal sealed partial class VolumeWrites
         ref WindowOperation operation = ref Window[sequence];
         operation.AnsweredBy = operation.AnsweredBy.With(replica);
         _lags[replica].AnsweredAt = _clock.Now;
+        Flow.OnAnswered(replica);
         if (isApplied)
         {
             operation.AppliedBy = operation.AppliedBy.With(replica);
@@ -214,7 +199,9 @@ internal sealed partial class VolumeWrites
                 _requests.ReleasePayload(oldest.Payload);
             }
 
+            int memoryBytes = oldest.MemoryBytes;
             Window.DropOldest();
+            Growth.OnDropped(memoryBytes);
         }
     }
 
@@ -250,9 +237,8 @@ internal sealed partial class VolumeWrites
             return false;
         }
 
-        int payload = wanted.PayloadBytes;
         bool isRead = _reading.TryFindOverlap(wanted.OffsetBytes, wanted.LengthBytes, ulong.MaxValue, out _);
-        if (isRead || !HasQuorumFor(wanted) || (!Window.HasRoom(payload) && !TryRelieve(wanted)))
+        if (isRead || !HasQuorumFor(wanted) || (!Growth.TryFit(wanted) && !TryRelieve(wanted)))
         {
             return false;
         }
@@ -269,7 +255,7 @@ internal sealed partial class VolumeWrites
         Batching.OnSequenced(operation, isCommit);
         foreach (int place in _replicas.InStream)
         {
-            _effects.SendOperation(place, operation, _replicas.Committed);
+            Flow.Send(place, operation);
         }
 
         if (isCommit)
@@ -284,28 +270,31 @@ internal sealed partial class VolumeWrites
     // only while it keeps pace. In both cases a quorum has what the replica lacks.
     private bool TryRelieve(in WindowOperation wanted)
     {
-        int payload = wanted.PayloadBytes;
         _kept = default;
         DropDone();
-        if (Window.HasRoom(payload))
+        if (Growth.TryFit(wanted))
         {
             return HasQuorumFor(wanted);
         }
 
-        foreach (int place in _replicas.InStream)
+        if (Growth.IsGrown && !Window.CanOpen(wanted.PayloadBytes))
         {
-            bool isSlow = _lags[place].Bytes > Window.MaxBytes / 2 ||
-                _lags[place].Operations > Window.Capacity / 2;
-            if (isSlow && !_lags[place].KeepsPace(Window, _options.SilenceLimit, _clock.Now))
+            return false; // The host waits for its quorum, not for the backlog.
+        }
+
+        foreach (int place in Growth.IsGrown ? Growth.Spare : _replicas.InStream)
+        {
+            ref ReplicaLag lag = ref _lags[place];
+            bool isSlow = lag.Bytes > Window.MaxBytes / 2 || lag.Operations > Window.MaxOperations / 2;
+            if (isSlow && (Growth.IsInVain || !lag.KeepsPace(Window, _options.SilenceLimit, _clock.Now)) &&
+                !Growth.TryGrow(wanted))
             {
-                Absences.Begin(place);
-                _replicas.Move(place, LinkStage.Behind, isCurrent: false);
-                _effects.LeaveStream(place, LeaveReason.TooSlow);
+                LeaveBehind(place);
             }
         }
 
         DropDone();
-        return HasQuorumFor(wanted) && Window.HasRoom(payload);
+        return HasQuorumFor(wanted) && Growth.TryFit(wanted);
     }
 
     private bool IsLocalWaitedFor => _replicas.Votes(_local) && _replicas.InStream.Has(_local);

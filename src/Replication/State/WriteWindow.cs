@@ -1,3 +1,4 @@
+using System.Numerics;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
 
@@ -17,6 +18,9 @@ public struct WindowOperation
 
     /// <summary>When it was sequenced, in ticks of the primary's clock.</summary>
     public long SequencedAt;
+
+    /// <summary>Bytes of payload of all earlier operations of the epoch.</summary>
+    public long BytesBefore;
 
     /// <summary>Start in bytes.</summary>
     public long OffsetBytes;
@@ -47,16 +51,22 @@ public struct WindowOperation
 
     /// <summary>Bytes that it occupies in the window.</summary>
     public readonly int PayloadBytes => Operation == BlockOperation.Write ? (int)LengthBytes : 0;
+
+    /// <summary>The length of its block. One without payload counts too, which bounds their number.</summary>
+    public readonly int MemoryBytes =>
+        (int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(PayloadBytes, PayloadPool.MinBlockBytes));
 }
 
 /// <summary>
-/// The operations of a volume that some replica in the stream may still need, in sequence order. Bounded in
-/// number and in payload bytes. Each sequence has its own slot, found with a bit mask. Used on one thread.
+/// The operations of a volume that some replica in the stream may still need, in sequence order. Its limits
+/// in number and in payload bytes always hold from the first operation without a quorum on; older ones exceed
+/// them only by <see cref="WindowGrowth"/>. Used on one thread.
 /// </summary>
 public sealed class WriteWindow
 {
-    private readonly WindowOperation[] _operations;
-    private readonly ulong _mask;
+    private WindowOperation[] _operations;
+    private ulong _mask;
+    private long _appendedBytes;
 
     /// <summary>Creates an empty window.</summary>
     /// <param name="firstSequence">Sequence of the first operation, above 0.</param>
@@ -64,7 +74,7 @@ public sealed class WriteWindow
     /// <param name="maxBytes">Most bytes of payload.</param>
     public WriteWindow(ulong firstSequence, int maxOperations, long maxBytes)
     {
-        if (!System.Numerics.BitOperations.IsPow2(maxOperations))
+        if (!BitOperations.IsPow2(maxOperations))
         {
             throw new ArgumentException("not a power of two", nameof(maxOperations));
         }
@@ -72,6 +82,7 @@ public sealed class WriteWindow
         _operations = new WindowOperation[maxOperations];
         _mask = (ulong)maxOperations - 1;
         Base = Next = firstSequence;
+        MaxOperations = maxOperations;
         MaxBytes = maxBytes;
     }
 
@@ -84,48 +95,80 @@ public sealed class WriteWindow
     /// <summary>Bytes of payload kept.</summary>
     public long Bytes { get; private set; }
 
+    /// <summary>The sum of <see cref="WindowOperation.MemoryBytes"/>.</summary>
+    public long MemoryBytes { get; private set; }
+
     /// <summary>Most bytes of payload.</summary>
     public long MaxBytes { get; }
 
-    /// <summary>Number of slots.</summary>
-    public int Capacity => _operations.Length;
+    /// <summary>Most operations.</summary>
+    public int MaxOperations { get; }
+
+    /// <summary>The first operation without a quorum; <see cref="Next"/> if there is none.</summary>
+    public ulong FirstOpen
+    {
+        get
+        {
+            field = Math.Max(field, Base);
+            while (field < Next && this[field].IsAcknowledged)
+            {
+                field++;
+            }
+
+            return field;
+        }
+    }
 
     /// <summary>Operations kept.</summary>
     public int Count => (int)(Next - Base);
 
-    /// <summary>The slot of a sequence.</summary>
-    public int SlotOf(ulong sequence) => (int)(sequence & _mask);
+    /// <summary>A number below <see cref="MaxOperations"/> that no other open operation has.</summary>
+    public int SlotOf(ulong sequence) => (int)sequence & (MaxOperations - 1);
 
     /// <summary>Whether a sequence is kept.</summary>
     /// <param name="sequence">Any sequence.</param>
     public bool Has(ulong sequence) => sequence - Base < Next - Base;
 
-    /// <summary>An operation.</summary>
+    /// <summary>An operation; the reference is valid until the next one is appended.</summary>
     /// <param name="sequence">A sequence in the window.</param>
     public ref WindowOperation this[ulong sequence] => ref _operations[(int)(sequence & _mask)];
 
-    /// <summary>The operation in a slot.</summary>
+    /// <summary>The open operation in a slot.</summary>
     /// <param name="slot">From <see cref="SlotOf"/>.</param>
-    public ref WindowOperation At(int slot) => ref _operations[slot];
+    public ref WindowOperation At(int slot) => ref this[Next - 1 - (ulong)SlotOf(Next - 1 - (ulong)slot)];
 
     /// <summary>Whether another operation fits. One always fits an empty window.</summary>
     public bool HasRoom(int payloadBytes) =>
-        Count < _operations.Length && (Bytes + payloadBytes <= MaxBytes || Bytes == 0);
+        Count < MaxOperations && (Bytes + payloadBytes <= MaxBytes || Bytes == 0);
+
+    /// <summary>Whether another operation fits together with those from the first open one on.</summary>
+    public bool CanOpen(int payloadBytes) => Fits(FirstOpen, Next, payloadBytes);
+
+    /// <summary>Whether a run of kept operations is within the limits.</summary>
+    public bool Fits(ulong first, ulong last) => Fits(first, last, this[last].PayloadBytes);
 
     /// <summary>Gives the next sequence to an operation.</summary>
     /// <param name="operation">The operation; its sequence is set here.</param>
     /// <returns>The operation in its slot.</returns>
     public ref WindowOperation Append(in WindowOperation operation)
     {
-        if (!HasRoom(operation.PayloadBytes))
+        if (!HasRoom(operation.PayloadBytes) && !CanOpen(operation.PayloadBytes))
         {
             throw new InvalidOperationException("the write window is full");
+        }
+
+        if (Count == _operations.Length)
+        {
+            Resize(2 * Count);
         }
 
         ref WindowOperation place = ref _operations[(int)(Next & _mask)];
         place = operation;
         place.Sequence = Next++;
+        place.BytesBefore = _appendedBytes;
+        _appendedBytes += operation.PayloadBytes;
         Bytes += operation.PayloadBytes;
+        MemoryBytes += operation.MemoryBytes;
         return ref place;
     }
 
@@ -139,7 +182,38 @@ public sealed class WriteWindow
 
         ref WindowOperation place = ref _operations[(int)(Base & _mask)];
         Bytes -= place.PayloadBytes;
+        MemoryBytes -= place.MemoryBytes;
         place = default;
         Base++;
+    }
+
+    /// <summary>Frees the slots that a backlog has added, unless it still needs them.</summary>
+    public void Trim()
+    {
+        if (_operations.Length > MaxOperations && Count <= MaxOperations)
+        {
+            Resize(MaxOperations);
+        }
+    }
+
+    private bool Fits(ulong first, ulong last, int lastBytes)
+    {
+        long bytes = BytesBefore(last) - BytesBefore(first);
+        return last - first < (ulong)MaxOperations && (bytes + lastBytes <= MaxBytes || bytes == 0);
+    }
+
+    private long BytesBefore(ulong sequence) =>
+        sequence == Next ? _appendedBytes : this[sequence].BytesBefore;
+
+    private void Resize(int slots)
+    {
+        var operations = new WindowOperation[slots];
+        ulong mask = (ulong)slots - 1;
+        for (ulong sequence = Base; sequence < Next; sequence++)
+        {
+            operations[sequence & mask] = this[sequence];
+        }
+
+        (_operations, _mask) = (operations, mask);
     }
 }

@@ -270,6 +270,15 @@ internal enum Mistake
     /// Operations in flight to a replica when it left count as applied there. Breaks section 7.
     /// </summary>
     AbsenceWithoutWindow,
+
+    /// <summary>A replica is sent its whole backlog at its first answer.</summary>
+    BacklogSentAtOnce,
+
+    /// <summary>Only operations wait in a backlog; other messages overtake them.</summary>
+    BacklogOvertaken,
+
+    /// <summary>What waited for a session is sent in a later one.</summary>
+    BacklogOutlivesSession,
     /// <summary>
     /// A replica that has lost its memory while it was away is compared only where something was written.
     /// Breaks section 7.

@@ -34,6 +34,9 @@ internal sealed partial class ClusterHistory
                 AcknowledgesDurable = _options.AcknowledgesDurable,
                 KeepsForAbsent = _options.KeepsForAbsent,
                 SilenceLimit = _options.SilenceLimitMs * LatencyModel.Millisecond,
+                BacklogLimit =
+                    _options.BacklogBytes > 0 ? _options.SilenceLimitMs * LatencyModel.Millisecond : 0,
+                PauseLimit = LatencyModel.Microsecond << (int)((_options.Seed + epoch) % 14),
                 ChecksLocalReads = _options.HasChecksums,
                 OnQuorumLoss = _isScripted || epoch % 3 != 0 ? QuorumLoss.Suspend : QuorumLoss.Error,
                 RequestLimit = _options.RequestLimitMs * LatencyModel.Millisecond,

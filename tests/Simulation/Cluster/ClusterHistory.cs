@@ -90,7 +90,7 @@ internal sealed partial class ClusterHistory
             return new SimulatedHistory(
                 pools.Clock.Fingerprint, history._secondLosses > 0, history.Snapshots.Count,
                 history.Exclusions, history._world.Batches, history.ImagesRefused, history.LossesTold,
-                history._hosts.Sum(host => host.Ring.MovesCutOff))
+                history._hosts.Sum(host => host.Ring.MovesCutOff), history._world.Backlogs)
             {
                 HolesSkipped = history._world.HolesSkipped,
             };

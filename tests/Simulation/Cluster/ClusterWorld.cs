@@ -74,6 +74,9 @@ internal sealed class ClusterWorld
     /// <summary>How many missing regions have become whole without intents, as only holes do.</summary>
     public int HolesSkipped { get; set; }
 
+    /// <inheritdoc cref="SimulatedHistory.Backlogs"/>
+    public int Backlogs { get; set; }
+
     public VolumeId Volume { get; } = new(7);
 
     public int MaxHotGrains { get; init; }

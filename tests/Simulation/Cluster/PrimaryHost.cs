@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using Ublk.Replication.Primary;
+using Ublk.Replication.Runtime;
 using Ublk.Replication.State;
 using Ublk.Tests.Simulation.Judge;
 using Ublk.Tests.Simulation.Network;
@@ -39,6 +40,7 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
         _process = node.Process;
         Options = options;
         Stream = world.Options.Kind == HistoryKind.Snapshots ? new StreamLog(options.BlockBytes) : null;
+        _backlogs = new MessageBacklogs(this, world.Memory.Return);
         Machine = new VolumePrimary(options, this);
         for (int place = 0; place < options.Members.Count; place++)
         {
@@ -136,6 +138,7 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
         }
 
         Array.Clear(_sessions);
+        _backlogs.DropAll();
         _payloads.ForEach(payload => _world.Memory.Return(payload)); // As the driver does.
         _payloads.Clear();
     }
@@ -173,6 +176,7 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
             _payloads.Add(payload);
         }
 
+        NoteAnswer(place, head);
         Machine.OnMessage(place, head, payload, Now);
         _world.OnPrimaryEvent(this);
     }
@@ -189,23 +193,36 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
 
     void IPrimaryEffects.Send<T>(int replica, in T message)
     {
+        if (TryHold(replica, message, []))
+        {
+            return;
+        }
+
         DigestsAsked += typeof(T) == typeof(DigestsRequest) ? 1 : 0;
         LastHeartbeat = typeof(T) == typeof(Heartbeat) ? Now : LastHeartbeat;
         CopiesPushed += typeof(T) == typeof(CopyChunk) ? 1 : 0;
-        Log(message, []);
         OpenTo(replica)?.Send(message);
     }
 
     void IPrimaryEffects.Send<T>(int replica, in T message, in IoBuffer payload)
     {
+        if (TryHold(replica, message, payload.LengthBytes > 0 ? payload.Span : []))
+        {
+            return;
+        }
+
         CopiesPushed += typeof(T) == typeof(CopyChunk) ? 1 : 0;
         PushedBytes += typeof(T) == typeof(CopyChunk) ? payload.LengthBytes : 0;
-        Log(message, payload.LengthBytes > 0 ? payload.Span : []);
         OpenTo(replica)?.Send(message, payload);
     }
 
     void IPrimaryEffects.SendBytes<T>(int replica, in T message, ReadOnlySpan<byte> payload)
     {
+        if (TryHold(replica, message, payload))
+        {
+            return;
+        }
+
         CopiesAsked += typeof(T) == typeof(CopyRequest) ? 1 : 0;
         OpenTo(replica)?.SendRented(message, _world.Memory.Copy(payload));
     }
@@ -333,6 +350,8 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
     {
         _sessions[place] = null;
         Machine.OnSessionEnded(place, Now);
+        _backlogs.Drop(place);
+        _flights[place] = default;
         _node.After(_world.RetryNs, () => Connect(place));
     }
 

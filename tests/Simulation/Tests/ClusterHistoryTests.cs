@@ -91,6 +91,14 @@ public sealed class ClusterHistoryTests : IDisposable
     }
 
     [Fact]
+    public void HistoriesWithABudgetCatchUpFromBacklogs()
+    {
+        int hits = Enumerable.Range(1, 30).Count(number =>
+            SimulatedHistory.Run(HistoryKind.Mixed, 1_000_000 + 5 * (ulong)number, _pools).Backlogs > 0);
+        Assert.InRange(hits, 10, 30);
+    }
+
+    [Fact]
     public void HistoriesLoseImagesAndOutlivePowerCuts()
     {
         SimulatedHistory[] histories = [.. Enumerable.Range(1_000_001, 40)

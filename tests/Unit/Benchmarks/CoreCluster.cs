@@ -125,6 +125,12 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
     // No replica is late here.
     void IPrimaryEffects.Cork(ReplicaMask replicas) => throw new NotSupportedException();
 
+    void IPrimaryEffects.HoldAbove(int replica, ulong sequence) => throw new NotSupportedException();
+
+    long IPrimaryEffects.Borrow(long bytes) => throw new NotSupportedException();
+
+    void IPrimaryEffects.LeftStream(LeaveReason reason) => throw new NotSupportedException();
+
     void IPrimaryEffects.SetAlarm(long at)
     {
     }

@@ -15,6 +15,12 @@ internal sealed class SilentEffects : IVolumeEffects, IBlockCompletion
 
     public ulong LastRead { get; private set; }
 
+    public ulong HeldAbove { get; private set; } = ulong.MaxValue;
+
+    public long BudgetBytes { get; set; }
+
+    public long BorrowedBytes { get; private set; }
+
     public void SendOperation(int replica, in WindowOperation operation, ulong committed)
     {
     }
@@ -32,6 +38,10 @@ internal sealed class SilentEffects : IVolumeEffects, IBlockCompletion
     public void SetAlarm(long at) => AlarmAt = at;
 
     public void Cork(ReplicaMask replicas) => Corked = replicas;
+
+    public void HoldAbove(int replica, ulong sequence) => HeldAbove = sequence;
+
+    public long Borrow(long bytes) => BorrowedBytes = Math.Min(bytes, BudgetBytes);
 
     public void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter)
     {

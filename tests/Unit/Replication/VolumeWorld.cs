@@ -207,6 +207,10 @@ internal sealed class VolumeWorld : IVolumeEffects, IBlockCompletion
 
     public void Cork(ReplicaMask replicas) => Check(isTrue: false, "a batch without a batch delay");
 
+    public void HoldAbove(int replica, ulong sequence) => Check(isTrue: false, "a backlog without a budget");
+
+    public long Borrow(long bytes) => 0;
+
     public void CopyFirst(long offsetBytes, long lengthBytes, CopyWaiter waiter)
     {
     }

@@ -23,6 +23,10 @@ internal static class MetricCatalog
     public static Metric RequestsWaiting { get; } = new(
         "qublk_requests_waiting", Gauge, "Requests that are not answered yet.", "volume", "reason");
 
+    public static Metric Departures { get; } = new(
+        "qublk_stream_departures_total", Counter,
+        "Times that a replica was no longer sent the volume's writes.", "volume", "reason");
+
     public static Metric DiskSyncDuration { get; } = new(
         "qublk_disk_sync_duration_seconds", Histogram, "Time that a replica took to sync its image.", "node");
 
@@ -141,7 +145,8 @@ internal static class MetricCatalog
     /// <summary>What each node exports of itself.</summary>
     public static IReadOnlyList<Metric> OfNode { get; } =
     [
-        Requests, RequestFailures, RequestBytes, RequestDuration, RequestsWaiting, DiskSyncDuration, DiskSize,
+        Requests, RequestFailures, RequestBytes, RequestDuration, RequestsWaiting, Departures,
+        DiskSyncDuration, DiskSize,
         DiskFree, DiskPromised, NodeDiskSize, NodeDiskFree, NodeDiskPromised, NodeDiskState,
         CertificateExpiry,
         HasLeader, IsLeader, FailoverDuration, ScrubSuccess, DrillSuccess, Build,

@@ -28,6 +28,11 @@ internal static class NodeSamples
         {
             yield return new(MetricCatalog.RequestsWaiting, [volume.Volume, waiting.Reason], waiting.Count);
         }
+
+        foreach (StreamDepartures left in volume.Departures ?? [])
+        {
+            yield return new(MetricCatalog.Departures, [volume.Volume, left.Reason], left.Count);
+        }
     }
 
     /// <summary>The space of a node's disk.</summary>

@@ -42,6 +42,12 @@ internal sealed class SentMessages : IPrimaryEffects
 
     void IPrimaryEffects.Cork(ReplicaMask replicas) => Assert.Fail("a batch");
 
+    void IPrimaryEffects.HoldAbove(int replica, ulong sequence) => Assert.Fail("a backlog");
+
+    long IPrimaryEffects.Borrow(long bytes) => 0;
+
+    void IPrimaryEffects.LeftStream(LeaveReason reason) => Assert.Fail("a departure");
+
     void IPrimaryEffects.SetAlarm(long at) => Assert.Fail("an alarm");
 
     bool IPrimaryEffects.CanReadLocally(long offsetBytes, long lengthBytes) => false;
