@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Ublk.Replication.Runtime;
 using Ublk.Uring;
 using Ublk.Uring.Native;
 using Xunit;
@@ -88,6 +89,38 @@ public sealed class SharedBufferPoolTests : IDisposable
         Assert.True(pool.Owns(kept) && !pool.Owns(whole));
         pool.Dispose();
         Assert.Equal(0, _stock.FreeCount);
+    }
+
+    [Fact]
+    public void AnExtendedPoolRentsMoreOnlyWhileItIsExtended()
+    {
+        using Loop loop = TestLoop.Create();
+        using var pool = new PayloadPool(2 * MiB, loop, ownUnits: 1, _stock);
+        var account = new PayloadAccount(pool);
+        var taker = new Taker(pool, 9);
+        loop.Until(() => taker.Blocks.Count == 2);
+        pool.Extend(7);
+        loop.Until(() => taker.HasAll);
+        Assert.False(pool.TryRent(1, out _));
+        Assert.Equal(9, taker.Blocks.DistinctBy(block => block.Address).Count());
+        taker.Blocks.ForEach(block => account.Add(block));
+        pool.Extend(-7);
+        account.ReturnAll();
+        Assert.Equal(2, new Taker(pool, 9).Blocks.Count);
+    }
+
+    [Fact]
+    public void NoPoolTakesTheWholeBudget()
+    {
+        using Loop loop = TestLoop.Create();
+        using PayloadPool first = Pool(loop), second = Pool(loop);
+        var budget = new BacklogBudget(64 * MiB);
+        Assert.Equal(4096, budget.Lend(first, 4096));
+        Assert.Equal(32 * MiB, budget.Lend(first, 100 * MiB));
+        Assert.Equal(16 * MiB, budget.Lend(second, 100 * MiB));
+        Assert.Equal(32 * MiB, budget.Lend(first, 100 * MiB));
+        Assert.Equal(0, budget.Lend(first, 0));
+        Assert.Equal(32 * MiB, budget.Lend(second, 100 * MiB));
     }
 
     private PayloadPool Pool(Loop loop) => new(40 * MiB, loop, ownUnits: 1, _stock);

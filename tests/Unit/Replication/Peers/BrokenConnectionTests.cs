@@ -1,3 +1,4 @@
+using Ublk.Replication.State;
 using Ublk.Testing;
 using Xunit;
 
@@ -70,6 +71,8 @@ public sealed class BrokenConnectionTests(ITestOutputHelper output)
         world.UntilInSync();
         world.Until(() => world.Nodes.TrueForAll(
             node => node.Served.Replica.Driver!.Machine.Applied == world.Volume.LastSequence));
+        Assert.InRange(world.Volume.DeparturesFor(LeaveReason.Disconnected), 1, one.FaultCount);
+        Assert.Equal(0, world.Volume.DeparturesFor(LeaveReason.TooSlow));
         long operations = (long)(world.Volume.LastSequence - first);
         output.WriteLine($"{operations} operations, {one.FaultCount} resets; " + string.Join(
             "; ", world.Nodes.Select(node => node.Served.Describe())));

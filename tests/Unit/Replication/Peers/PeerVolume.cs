@@ -153,6 +153,7 @@ internal sealed class PeerVolume : IDisposable
             Tick = TimeSpan.FromMilliseconds(10),
             StopLimit = StopLimit,
             BatchDelay = BatchDelay,
+            Backlog = new BacklogBudget(64 << 20),
         }, Loop, pool, TimeProvider.System);
 
     /// <summary>Turns the loop until a condition holds.</summary>
@@ -232,6 +233,7 @@ internal sealed class PeerVolume : IDisposable
     {
         Run(Volume.StopAsync());
         Assert.Equal(Pool.CapacityBytes, Pool.FreeBytes);
+        Assert.Equal(0, Pool.ExtraUnits);
         foreach (PeerNode node in Nodes)
         {
             Assert.Empty(node.Failures);
