@@ -1,3 +1,5 @@
+using Ublk.ControlPlane.Metadata;
+
 namespace Ublk.ControlPlane.Contracts;
 
 /// <summary>The status that a node sends to the metadata voters several times a second.</summary>
@@ -29,6 +31,34 @@ internal sealed record Heartbeat
 
     /// <summary>The volumes attached to it.</summary>
     public required IReadOnlyList<HeldVolume> Volumes { get; init; }
+
+    /// <summary>
+    /// If set, <see cref="Volumes"/> omits each volume that this revision of the metadata gives to the node,
+    /// and that it serves with all replicas in sync.
+    /// </summary>
+    public ulong? Revision { get; init; }
+
+    /// <summary>The same news for a voter of <see cref="ClusterRules.ScaleLevel"/>, in short.</summary>
+    public Heartbeat WithoutHealthy(ClusterState state)
+    {
+        ILookup<string, HeldVolume> held = Volumes.ToLookup(one => one.Volume, StringComparer.Ordinal);
+        List<HeldVolume> unwell = [];
+        foreach (VolumeRecord volume in state.Volumes.Where(volume => volume.Attachment?.Node == Node))
+        {
+            HeldVolume one = held[volume.Name].FirstOrDefault() ?? new(volume.Name, IsServed: false, []);
+            if (!one.IsServed || !volume.Replicas.All(replica => one.InSync.Contains(replica.Place)))
+            {
+                unwell.Add(one);
+            }
+        }
+
+        return this with { Volumes = unwell, Revision = state.Revision };
+    }
+
+    /// <summary>What it says of a volume that is attached to its node; null for nothing.</summary>
+    public HeldVolume? Of(VolumeRecord volume) => Volumes.FirstOrDefault(one => one.Volume == volume.Name) ??
+        (volume.Version <= Revision
+            ? new(volume.Name, IsServed: true, [.. volume.Replicas.Select(replica => replica.Place)]) : null);
 }
 
 /// <summary>A node whose heartbeat was received.</summary>

@@ -47,7 +47,7 @@ internal sealed record PeerSpaceRequest(ReplicaName Name, long SizeBytes);
 /// <param name="Volume">Its name.</param>
 internal sealed record PeerScrubRequest(string Volume);
 
-/// <summary>Asks for a report without orphans and without the replicas of other volumes.</summary>
+/// <summary>Asks for a report without orphans, and without other volumes' replicas and writers.</summary>
 /// <param name="Volume">The volume's ID; empty for none.</param>
 internal sealed record ReportScope(string Volume);
 
@@ -382,7 +382,7 @@ internal sealed record LeaderHint(string? Leader);
 [JsonSerializable(typeof(NodeReport))]
 [JsonSerializable(typeof(PeerJoinRequest))]
 [JsonSerializable(typeof(PeerJoinResponse))]
-[JsonSerializable(typeof(MetadataView))]
+[JsonSerializable(typeof(ViewReply))]
 [JsonSerializable(typeof(PeerCertifyRequest))]
 [JsonSerializable(typeof(PeerCertifyResponse))]
 [JsonSerializable(typeof(VoterList))]

@@ -96,6 +96,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             }
         }
 
+        Hosts.BeginDecision();
         foreach (VolumeRecord volume in moment.Only ?? moment.State.Volumes)
         {
             ForgetOutdated(volume, moment.NowMs);
@@ -107,8 +108,15 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             }
         }
 
-        return new ControlPlan(actions, notes);
+        bool areJoined = actions.Count > options.SingleFailovers && MayJoinFailovers(moment.State);
+        return new(actions, notes) { ActionsPerCommand = areJoined ? FailOverVolumes.MaxParts : 1 };
     }
+
+    // The last heartbeats decide, because asking for the levels would wait for the silent node. One that was
+    // stopped cleanly may be returning to an older release, and must not be shut out.
+    private bool MayJoinFailovers(ClusterState state) => state.Level >= ClusterRules.ScaleLevel ||
+        state.Nodes.Where(node => node.IsMember).All(
+            node => _watch.BeatOf(node.Id) is { Level: >= ClusterRules.ScaleLevel, IsPausing: false });
 
     private ControlAction? NextAction(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
     {
@@ -122,8 +130,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             return FailOver(moment, volume, notes);
         }
 
-        if (_watch.BeatOf(attachment.Node)?.Volumes.Any(
-            one => one.Volume == volume.Name && one.IsServed) == true)
+        if (_told.ContainsKey(volume.Name) &&
+            _watch.BeatOf(attachment.Node)?.Of(volume) is { IsServed: true })
         {
             _ = _told.Remove(volume.Name);
         }
@@ -207,6 +215,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
                 volume.Name, note.Text, new ReleaseVolume(volume.Name, attachment.Epoch, moment.UnixMs));
         }
 
+        Hosts.Give(moment.State, to.Id);
         string reason = $"{silent}; node {to.Name} takes over";
         Tell(volume.Name, new ControlNote("failover", volume.Name, reason), notes);
         return new TakeOverAction(volume.Name, reason, new AttachVolume(

@@ -41,4 +41,7 @@ internal sealed record ControlPlan(IReadOnlyList<ControlAction> Actions, IReadOn
 {
     /// <summary>No actions and no notes.</summary>
     public static ControlPlan Empty { get; } = new([], []);
+
+    /// <summary>How many actions go into one command. If several do, all nodes have its level.</summary>
+    public int ActionsPerCommand { get; init; } = 1;
 }

@@ -8,9 +8,14 @@ internal sealed class HostChoice(NodeWatch watch)
     // Among nodes of equal rank, those that were unreachable within this time are chosen last.
     private const int SteadyMs = 60_000;
 
-    // Counted once for each list of volumes, because a lost host's volumes are all placed at once.
-    private IReadOnlyList<VolumeRecord>? _counted;
-    private Dictionary<uint, int> _attachments = [];
+    // Counted once for each decision, because a lost host's volumes are all placed at once.
+    private Dictionary<uint, int>? _attachments;
+
+    public void BeginDecision() => _attachments = null;
+
+    /// <summary>Counts a volume that a node is about to get, so that the next ones go elsewhere.</summary>
+    public void Give(ClusterState state, uint node) =>
+        AttachmentsIn(state)[node] = AttachmentsIn(state).GetValueOrDefault(node) + 1;
 
     /// <summary>Chooses the node.</summary>
     /// <param name="chosen">The node; null if none is suitable.</param>
@@ -38,15 +43,14 @@ internal sealed class HostChoice(NodeWatch watch)
                 (attachment.IsDevice ? " and has a ublk driver" : "");
         }
 
-        IReadOnlyList<int> inSync = watch.BeatOf(attachment.Node)?.Volumes
-            .FirstOrDefault(held => held.Volume == volume.Name)?.InSync ?? [];
+        IReadOnlyList<int> inSync = watch.BeatOf(attachment.Node)?.Of(volume)?.InSync ?? [];
 
         // A program below the cluster's level may not learn that it has got the volume.
         chosen = fit
             .OrderByDescending(node => watch.BeatOf(node.Id)!.Level >= state.Level)
             .ThenByDescending(node => RankOf(volume, node.Id, inSync))
             .ThenByDescending(node => watch.AliveMs(node.Id, nowMs) >= SteadyMs)
-            .ThenBy(node => AttachmentsOf(state, node.Id))
+            .ThenBy(node => AttachmentsIn(state).GetValueOrDefault(node.Id))
             .ThenBy(node => node.Id).First();
         return null;
     }
@@ -64,17 +68,9 @@ internal sealed class HostChoice(NodeWatch watch)
 
     private static string HostOf(string address) => address[..address.LastIndexOf(':')];
 
-    private int AttachmentsOf(ClusterState state, uint node)
-    {
-        if (!ReferenceEquals(_counted, state.Volumes))
-        {
-            _counted = state.Volumes;
-            _attachments = _counted.Select(volume => volume.Attachment).OfType<AttachmentRecord>()
-                .CountBy(attachment => attachment.Node).ToDictionary();
-        }
-
-        return _attachments.GetValueOrDefault(node);
-    }
+    private Dictionary<uint, int> AttachmentsIn(ClusterState state) => _attachments ??= state.Volumes
+        .Select(volume => volume.Attachment).OfType<AttachmentRecord>()
+        .CountBy(attachment => attachment.Node).ToDictionary();
 
     private string? ShortageOf(ClusterState state, VolumeRecord volume, long nowMs)
     {

@@ -39,5 +39,6 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(ClusterRules.VhostUserLevel, "vhost-user", "volume attach --vhost-user"),
         new(ClusterRules.StandbyLevel, "standby", "standby create, access create --role standby"),
         new(ClusterRules.SafeguardsLevel, "safeguards", "stored findings of damage, and rollback --full"),
+        new(ClusterRules.ScaleLevel, "bulk-failover", "failover of many volumes in one step"),
     ];
 }

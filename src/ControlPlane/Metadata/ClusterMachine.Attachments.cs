@@ -103,6 +103,24 @@ internal static partial class ClusterMachine
         }) with { Epoch = epoch };
     }
 
+    private static Change Apply(ClusterState state, FailOverVolumes many)
+    {
+        if (many.Parts is not { Count: <= FailOverVolumes.MaxParts } parts ||
+            !parts.All(part => part is AttachVolume or ReleaseVolume))
+        {
+            return Change.Not(CommandStatus.Invalid, "invalid list of failovers");
+        }
+
+        ClusterState after = state;
+        var answers = new CommandAnswer[parts.Count];
+        for (int at = 0; at < parts.Count; at++)
+        {
+            (after, answers[at]) = Apply(after, parts[at]);
+        }
+
+        return (ReferenceEquals(after, state) ? Change.Nothing : Change.To(after)) with { Parts = answers };
+    }
+
     private static Change Apply(ClusterState state, DetachVolume detach)
     {
         if (Find(state, detach.Volume, out VolumeRecord volume) is { } missing)

@@ -31,6 +31,7 @@ internal static partial class ClusterMachine
                 AttachVolume attach => Apply(state, attach),
                 DetachVolume detach => Apply(state, detach),
                 ReleaseVolume release => Apply(state, release),
+                FailOverVolumes many => Apply(state, many),
                 ShareVolume share => Apply(state, share),
                 UnshareVolume unshare => Apply(state, unshare),
                 WantTurn want => Apply(state, want),
@@ -349,13 +350,14 @@ internal static partial class ClusterMachine
     /// <summary>The result of a command.</summary>
     private readonly record struct Change(
         ClusterState? State, CommandStatus Status, string? Problem, uint Number, ulong Epoch,
-        string? Reason = null)
+        string? Reason = null, IReadOnlyList<CommandAnswer>? Parts = null)
     {
         public static Change Nothing => new(null, CommandStatus.Done, null, 0, 0);
 
         public CommandAnswer Answer => new()
         {
             Status = Status, Problem = Problem, Number = Number, Epoch = Epoch, Reason = Reason,
+            Parts = Parts,
         };
 
         public static Change To(ClusterState state) => new(state, CommandStatus.Done, null, 0, 0);

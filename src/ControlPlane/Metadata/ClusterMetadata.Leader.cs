@@ -49,7 +49,7 @@ internal sealed partial class ClusterMetadata
                 $"received it; it has revision {State.Revision}");
     }
 
-    /// <summary>Carries out a command, for another node.</summary>
+    /// <summary>Carries out a command whose proposer has checked its level.</summary>
     /// <param name="command">JSON of the command.</param>
     /// <param name="cancellationToken">Ends the wait; it may be carried out nevertheless.</param>
     /// <exception cref="MetadataException">Any kind; for example, this node is not the leader.</exception>
@@ -195,7 +195,7 @@ internal sealed partial class ClusterMetadata
         {
             try
             {
-                AcceptView(leader, await _peers.WatchAsync(leader, State.Revision, cancellationToken));
+                AcceptView(leader, await ViewOfAsync(leader, State.Revision, cancellationToken));
             }
             catch (MetadataException)
             {

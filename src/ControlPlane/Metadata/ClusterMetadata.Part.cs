@@ -243,7 +243,7 @@ internal sealed partial class ClusterMetadata
         using Limit both = Within(limit, cancellationToken);
         try
         {
-            return await _peers.WatchAsync(address, revision, both.Token);
+            return await ViewOfAsync(address, revision, both.Token);
         }
         catch (Exception failure) when (failure is MetadataException or OperationCanceledException)
         {

@@ -31,6 +31,7 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
     private volatile Heard _heard;
     private volatile Named _named = new([], []);
     private MetadataView? _kept;
+    private long _keptAt;
     private volatile bool _cannotKeep;
     private int _isDisposed;
 
@@ -47,7 +48,7 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
         Levels = new LevelQuery(
             this,
             async (node, ended) =>
-                node == Address ? ClusterRules.Level : (await peers.WatchAsync(node, 0, ended)).Level,
+                node == Address ? ClusterRules.Level : (await ViewOfAsync(node, 0, ended)).Level,
             options.Addresses, _time);
         Reach(State.Level);
     }
@@ -155,6 +156,24 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
         };
     }
 
+    /// <summary>Answers another node's <see cref="IMetadataPeers.WatchAsync"/>.</summary>
+    public async Task<ViewReply> ReplyAsync(
+        ulong revision, StateMark? known, TimeSpan limit, CancellationToken cancellationToken) =>
+        ViewReply.Of(
+            await ViewAsync(revision, limit, withSecrets: true, cancellationToken), _newest.Find(known));
+
+    /// <summary>What another node knows, once that is newer than a revision, or after some seconds.</summary>
+    /// <exception cref="MetadataException">It does not answer.</exception>
+    public async Task<MetadataView> ViewOfAsync(
+        string address, ulong revision, CancellationToken cancellationToken)
+    {
+        ClusterState known = State;
+        ViewReply reply = await _peers.WatchAsync(address, revision, StateMark.Of(known), cancellationToken);
+        return reply.ToView(known) ??
+            (await _peers.WatchAsync(address, 0, null, cancellationToken)).ToView(known) ??
+            throw new MetadataException(MetadataError.Unavailable, $"node {address} has sent no metadata");
+    }
+
     /// <summary>Stops; commands in flight have an unknown outcome.</summary>
     public async ValueTask DisposeAsync()
     {
@@ -200,7 +219,20 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
         using var timer = new PeriodicTimer(s_keepPeriod, _time);
         while (await timer.WaitForNextTickAsync(_ending.Token))
         {
-            KeepIfPossible();
+            if (!MayKeepLater())
+            {
+                KeepIfPossible();
+            }
+        }
+    }
+
+    private bool MayKeepLater()
+    {
+        lock (_writing)
+        {
+            return !IsVoter && !_cannotKeep && _kept is { } kept &&
+                kept.Voters.SequenceEqual(Voters, StringComparer.Ordinal) &&
+                SavedCopy.MayLag(kept.State, State, Address, _time.GetElapsedTime(_keptAt));
         }
     }
 
@@ -236,7 +268,7 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
             if (!isKept && view.State.Cluster.Length + view.Voters.Count > 0)
             {
                 _files.WriteView(view);
-                _kept = view;
+                (_kept, _keptAt) = (view, _time.GetTimestamp());
             }
         }
     }

@@ -29,7 +29,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = SafeguardsLevel;
+    public const int Level = ScaleLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -72,6 +72,9 @@ internal static class ClusterRules
 
     /// <summary>Level of stored findings, and of the other records that keep data from being lost.</summary>
     public const int SafeguardsLevel = 14;
+
+    /// <summary>Level of <see cref="FailOverVolumes"/>, and of heartbeats that omit volumes.</summary>
+    public const int ScaleLevel = 15;
 
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;

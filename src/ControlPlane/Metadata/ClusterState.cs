@@ -166,7 +166,7 @@ internal sealed record ClusterState
     public AuthorityRecord? Authority { get; init; }
 
     /// <summary>
-    /// Increases with every change: by 1, or by a large step if commands may have been lost
+    /// Increases with every change, and by a large step if commands may have been lost
     /// (<see cref="SkipRevisions"/>). The state with the higher revision is always the newer one.
     /// </summary>
     public ulong Revision { get; init; }
@@ -250,7 +250,22 @@ internal sealed record ClusterState
         Nodes.FirstOrDefault(node => node.Id == id && node.Standing != NodeStanding.Removed);
 
     /// <summary>A volume by its name; null if there is none.</summary>
-    public VolumeRecord? Volume(string name) => Volumes.FirstOrDefault(volume => volume.Name == name);
+    public VolumeRecord? Volume(string name)
+    {
+        for (int low = 0, end = Volumes.Count; low < end;)
+        {
+            int middle = (low + end) / 2;
+            int order = string.CompareOrdinal(Volumes[middle].Name, name);
+            if (order == 0)
+            {
+                return Volumes[middle];
+            }
+
+            (low, end) = order < 0 ? (middle + 1, end) : (low, middle);
+        }
+
+        return null;
+    }
 
     /// <summary>A volume by its ID; null if there is none.</summary>
     public VolumeRecord? VolumeWithId(string? id) => Volumes.FirstOrDefault(volume => volume.Id == id);

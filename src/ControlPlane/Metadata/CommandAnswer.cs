@@ -41,4 +41,7 @@ internal sealed record CommandAnswer
     /// The first of <see cref="ClusterRules.EpochsAtOnce"/> epochs that were given; 0 otherwise.
     /// </summary>
     public ulong Epoch { get; init; }
+
+    /// <summary>The answers to the parts of <see cref="FailOverVolumes"/>; otherwise null.</summary>
+    public IReadOnlyList<CommandAnswer>? Parts { get; init; }
 }

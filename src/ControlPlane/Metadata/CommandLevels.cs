@@ -33,6 +33,7 @@ internal static class CommandLevels
     /// </summary>
     public static int? Listed(ClusterCommand command) => command switch
     {
+        FailOverVolumes => ClusterRules.ScaleLevel,
         ReportDamage or RecordRestore or AcceptLoss { Unfinished: not null } => ClusterRules.SafeguardsLevel,
         BeginRollback { Volumes: { } parts } when parts.Any(part => part is { Restore.IsFull: true }) =>
             ClusterRules.SafeguardsLevel,

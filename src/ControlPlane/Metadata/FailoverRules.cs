@@ -17,6 +17,18 @@ internal sealed record ReleaseRecord(uint Node, long AtMs);
 internal sealed record ReleaseVolume(string Volume, ulong Epoch, long NowMs) : ClusterCommand;
 
 /// <summary>
+/// Several failovers in one entry of the log. Each is carried out or refused as if it came alone, and gets a
+/// revision of its own (<see cref="CommandAnswer.Parts"/>).
+/// </summary>
+/// <param name="Parts">Commands of the kinds <see cref="AttachVolume"/> and <see cref="ReleaseVolume"/>.
+/// </param>
+internal sealed record FailOverVolumes(IReadOnlyList<ClusterCommand> Parts) : ClusterCommand
+{
+    /// <summary>Leaves each part 10 KiB of the longest command, for the paths of its frontends.</summary>
+    public const int MaxParts = 100;
+}
+
+/// <summary>
 /// When a volume may fail over automatically. Unstable nodes must not keep it moving forever, so the pause
 /// between failovers grows. The state machine itself refuses an early failover, so the limit holds across
 /// leader changes, even if several nodes believe they lead.

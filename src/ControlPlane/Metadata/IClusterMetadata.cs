@@ -50,6 +50,9 @@ internal interface INodeMetadata : IClusterMetadata
     Task<CommandAnswer> ExecuteHereAsync(
         ClusterCommand command, CancellationToken cancellationToken = default);
 
+    Task<CommandAnswer> ProposeHereAsync(
+        ReadOnlyMemory<byte> command, CancellationToken cancellationToken = default);
+
     Task<ulong> BarrierHereAsync(CancellationToken cancellationToken = default);
 }
 
@@ -112,8 +115,10 @@ internal interface IMetadataPeers
     /// <summary>
     /// What a node knows, as soon as that is newer than a revision, or after some seconds.
     /// </summary>
-    /// <param name="revision">The revision that the caller has; 0 for none.</param>
-    Task<MetadataView> WatchAsync(string address, ulong revision, CancellationToken cancellationToken);
+    /// <param name="revision">0 for an answer at once.</param>
+    /// <param name="known">The state to which the reply may give changes; null for the whole state.</param>
+    Task<ViewReply> WatchAsync(
+        string address, ulong revision, StateMark? known, CancellationToken cancellationToken);
 
     /// <summary>Runs a read barrier on the leader; returns a revision with all commits.</summary>
     /// <param name="address">The presumed leader.</param>

@@ -4,7 +4,11 @@ namespace Ublk.ControlPlane.Metadata;
 /// <param name="onLevel">Learns of a higher command level before any state shows it.</param>
 internal sealed class NewestState(ClusterState first, Action<int>? onLevel = null)
 {
+    // A node that is further behind gets the whole state. Each costs up to 8 bytes for every volume.
+    private const int KeptStates = 128;
+
     private readonly Lock _lock = new();
+    private readonly Queue<ClusterState> _former = [];
     private volatile ClusterState _state = first;
     private TaskCompletionSource _changed = New();
 
@@ -41,6 +45,11 @@ internal sealed class NewestState(ClusterState first, Action<int>? onLevel = nul
                 Reach(state.Level);
             }
 
+            if (isWhole && state.Revision > now.Revision)
+            {
+                Remember(now);
+            }
+
             _state = state;
             changed = _changed;
             _changed = New();
@@ -50,12 +59,25 @@ internal sealed class NewestState(ClusterState first, Action<int>? onLevel = nul
         return true;
     }
 
+    /// <summary>The present state or, on a voter, a recent one; null if none has that mark.</summary>
+    public ClusterState? Find(StateMark? mark)
+    {
+        ClusterState? found;
+        lock (_lock)
+        {
+            found = _former.Append(_state).LastOrDefault(state => state.Revision == mark?.Revision);
+        }
+
+        return found is not null && StateMark.Of(found) == mark ? found : null;
+    }
+
     /// <summary>Drops the secrets when this node stops being a voter.</summary>
     public void ForgetSecrets()
     {
         lock (_lock)
         {
             _state = _state.WithoutSecrets();
+            _former.Clear();
         }
     }
 
@@ -78,6 +100,15 @@ internal sealed class NewestState(ClusterState first, Action<int>? onLevel = nul
             }
 
             await changed.WaitAsync(cancellationToken);
+        }
+    }
+
+    private void Remember(ClusterState state)
+    {
+        _former.Enqueue(state);
+        if (_former.Count > KeptStates)
+        {
+            _ = _former.Dequeue();
         }
     }
 

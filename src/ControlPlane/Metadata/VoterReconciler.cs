@@ -260,7 +260,7 @@ internal sealed class VoterReconciler : IAsyncDisposable
         using var both = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
         try
         {
-            MetadataView view = await _peers.WatchAsync(address, 0, both.Token);
+            MetadataView view = await _metadata.ViewOfAsync(address, 0, both.Token);
             return view.Level >= _metadata.State.Level;
         }
         catch (Exception failure) when (!cancellationToken.IsCancellationRequested &&

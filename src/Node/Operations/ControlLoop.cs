@@ -98,13 +98,15 @@ internal sealed class ControlLoop : IAsyncDisposable
     private void Beat(IClusterNode node, IReadOnlyList<HeldVolume> held)
     {
         Heartbeat beat = node.BeatOf(held, isPausing: false);
+        Heartbeat brief = beat.WithoutHealthy(node.Metadata.State);
         node.Control.Hear(beat);
         foreach (string voter in OthersOf(node))
         {
             // Send a voter no further heartbeat until the previous one is answered or times out.
             if (_telling.GetValueOrDefault(voter) is not { IsCompleted: false })
             {
-                _telling[voter] = node.TellAsync(voter, beat);
+                bool isNew = node.Addresses.Find(voter)?.Level >= ClusterRules.ScaleLevel;
+                _telling[voter] = node.TellAsync(voter, isNew ? brief : beat);
             }
         }
     }
@@ -127,9 +129,13 @@ internal sealed class ControlLoop : IAsyncDisposable
             ControlLog.Noted(_log, note);
         }
 
-        foreach (ControlAction action in plan.Actions)
+        foreach (ControlAction[] actions in plan.Actions.Chunk(plan.ActionsPerCommand))
         {
-            _ = ActAsync(node, action);
+            Task<CommandAnswer> proposed = ProposeAsync(node, [.. actions.Select(CommandOf)]);
+            for (int part = 0; part < actions.Length; part++)
+            {
+                _ = EndAsync(node, actions[part], proposed, part);
+            }
         }
     }
 
@@ -160,15 +166,16 @@ internal sealed class ControlLoop : IAsyncDisposable
         return _keepers.Nodes;
     }
 
-    private async Task ActAsync(IClusterNode node, ControlAction action)
+    private async Task EndAsync(
+        IClusterNode node, ControlAction action, Task<CommandAnswer> proposed, int part)
     {
         using Activity? span = Spans.Begin("failover")
             ?.SetTag(Spans.Volume, action.Volume).SetTag("qublk.reason", action.Reason);
         string? problem;
         try
         {
-            problem = await ProposeAsync(
-                node, action is TakeOverAction attach ? attach.Command : ((ReleaseAction)action).Command);
+            CommandAnswer answer = await proposed;
+            problem = (answer.Parts?[part] ?? answer).Problem;
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
@@ -189,16 +196,20 @@ internal sealed class ControlLoop : IAsyncDisposable
         }
     }
 
+    private static ClusterCommand CommandOf(ControlAction action) =>
+        action is TakeOverAction attach ? attach.Command : ((ReleaseAction)action).Command;
+
     // Never forwarded: another leader must decide from the heartbeats that it receives itself.
-    private static async Task<string?> ProposeAsync(IClusterNode node, ClusterCommand command)
+    private static async Task<CommandAnswer> ProposeAsync(IClusterNode node, ClusterCommand[] commands)
     {
-        CommandAnswer answer = await node.Metadata.ExecuteHereAsync(command);
+        CommandAnswer answer = commands is [var only] ? await node.Metadata.ExecuteHereAsync(only)
+            : await node.Metadata.ProposeHereAsync(CommandLevels.Encode(new FailOverVolumes(commands)));
         if (answer.Status == CommandStatus.Done)
         {
             // The other voters learn of the commit in the next round; the barrier starts one at once.
             _ = await node.Metadata.BarrierHereAsync();
         }
 
-        return answer.Problem;
+        return answer;
     }
 }

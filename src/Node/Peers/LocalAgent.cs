@@ -70,7 +70,7 @@ internal sealed class LocalAgent(
             Replicas = [.. storage.Replicas.Select(status =>
                 snapshots.TryGetValue(status.Name, out long bytes)
                     ? status with { SnapshotBytes = bytes } : status)],
-            Attachments = await volumes.ReportAsync(),
+            Attachments = await volumes.ReportAsync(only),
             Lost = volumes.Lost,
             Control = control.Notes,
             ScheduleSpaceBytes =

@@ -14,12 +14,19 @@ namespace Ublk.Node.Peers;
 /// <summary>HTTP clients for the other nodes, which are named by their first address. Any thread.</summary>
 internal sealed class PeerClients(NodeCredentials credentials, AddressBook book) : IMetadataPeers, IDisposable
 {
+    /// <summary>
+    /// How many commands, and how many reads, a node sends to another at once. Each takes a connection, and
+    /// a node that starts or takes over hundreds of volumes has one for each.
+    /// </summary>
+    public const int RequestsAtOnce = 16;
+
     // Two, so that a peer whose answers are only a little late still gets every heartbeat.
     private const int MaxUnansweredBeats = 2;
 
     // A hung node must not keep the caller from trying the next one. It may still carry out the request when
     // it resumes.
     private static readonly TimeSpan s_beatLimit = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_turnLimit = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_readLimit = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_changeLimit = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_voterLimit = TimeSpan.FromSeconds(20);
@@ -28,6 +35,7 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
     private static readonly TimeSpan s_lingerLimit = TimeSpan.FromSeconds(10);
 
     private readonly ConcurrentDictionary<Route, PeerHttp> _ways = [];
+    private readonly ConcurrentDictionary<(string Address, string Path), SemaphoreSlim> _turns = [];
 
     // Addresses of peers that this node refused, and should ask for an introduction.
     private readonly ConcurrentDictionary<string, bool> _refused = new(StringComparer.Ordinal);
@@ -74,19 +82,22 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
 
     public Task<CommandAnswer> ProposeAsync(
         string address, ReadOnlyMemory<byte> command, bool isRelayed, CancellationToken cancellationToken) =>
-        AskWithinAsync(s_changeLimit, address, late => AskAsync(
+        AskInTurnAsync(s_changeLimit, address, PeerRoutes.Commands, late => AskAsync(
             address, PathOf(PeerRoutes.Commands, isRelayed), command.ToArray(),
             PeerJson.Default.CommandAnswer, late), cancellationToken);
 
-    public Task<MetadataView> WatchAsync(
-        string address, ulong revision, CancellationToken cancellationToken) => AskPatientlyAsync(
+    public Task<ViewReply> WatchAsync(
+        string address, ulong revision, StateMark? known, CancellationToken cancellationToken) =>
+        AskPatientlyAsync(
             RouteTo(address),
-            string.Create(CultureInfo.InvariantCulture, $"{PeerRoutes.View}?after={revision}"),
-            body: null, PeerJson.Default.MetadataView, cancellationToken);
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"{PeerRoutes.View}?after={revision}&known={known?.Revision}&digest={known?.Digest:N}"),
+            body: null, PeerJson.Default.ViewReply, cancellationToken);
 
     public async Task<ulong> BarrierAsync(
         string address, bool isRelayed, CancellationToken cancellationToken) =>
-        (await AskWithinAsync(s_readLimit, address, late => AskPatientlyAsync(
+        (await AskInTurnAsync(s_readLimit, address, PeerRoutes.Barrier, late => AskPatientlyAsync(
             RouteTo(address), PathOf(PeerRoutes.Barrier, isRelayed), [], PeerJson.Default.Revision, late),
             cancellationToken)).Value;
 
@@ -157,6 +168,28 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
             byte[] answer = await AskAsync(RouteTo(address), way => way.AskAsync(path, sent, late), late);
             _ = _unansweredBeats.TryRemove(address, out _);
             return answer;
+        }
+    }
+
+    private async Task<T> AskInTurnAsync<T>(
+        TimeSpan limit, string address, string path, Func<CancellationToken, Task<T>> ask,
+        CancellationToken cancellationToken)
+    {
+        SemaphoreSlim turns = _turns.GetOrAdd((address, path), _ => new SemaphoreSlim(RequestsAtOnce));
+        if (!await turns.WaitAsync(s_turnLimit, cancellationToken))
+        {
+            // Nothing was sent, so the caller may try another node, or this one again.
+            throw new MetadataException(
+                MetadataError.Unavailable, $"node {address} has not answered earlier requests yet");
+        }
+
+        try
+        {
+            return await AskWithinAsync(limit, address, ask, cancellationToken);
+        }
+        finally
+        {
+            _ = turns.Release();
         }
     }
 

@@ -29,7 +29,6 @@ namespace Ublk.Node.Peers;
 internal sealed class PeerServer : IAsyncDisposable
 {
     private const long MaxBodyBytes = 4 << 20;
-    private const int MaxConnections = 256;
 
     // Unauthenticated clients must not hold connections for long. Nodes close idle ones sooner.
     private static readonly TimeSpan s_requestLimit = TimeSpan.FromSeconds(5);
@@ -58,12 +57,12 @@ internal sealed class PeerServer : IAsyncDisposable
         {
             kestrel.AddServerHeader = false;
             kestrel.Limits.MaxRequestBodySize = MaxBodyBytes;
-            kestrel.Limits.MaxConcurrentConnections = MaxConnections;
             kestrel.Limits.RequestHeadersTimeout = s_requestLimit;
             kestrel.Limits.KeepAliveTimeout = s_idleLimit;
             kestrel.Listen(listen, options =>
             {
                 options.Protocols = HttpProtocols.Http1;
+                options.Use(new PeerConnectionLimit(() => services.Metadata.State, services.Log).Around);
                 options.UseHttps(new TlsHandshakeCallbackOptions
                 {
                     OnConnection = _ => ValueTask.FromResult(TlsOf(services.Credentials.Tls)),
@@ -233,10 +232,12 @@ internal sealed class PeerServer : IAsyncDisposable
 
     private Task ViewedAsync(HttpContext context)
     {
-        _ = ulong.TryParse(
-            context.Request.Query["after"], NumberStyles.None, CultureInfo.InvariantCulture, out ulong after);
-        return AnsweredAsync(context, PeerJson.Default.MetadataView, () => _services.Metadata.ViewAsync(
-            after, s_watchLimit, withSecrets: false, context.RequestAborted));
+        IQueryCollection query = context.Request.Query;
+        _ = ulong.TryParse(query["after"], NumberStyles.None, CultureInfo.InvariantCulture, out ulong after);
+        _ = ulong.TryParse(query["known"], NumberStyles.None, CultureInfo.InvariantCulture, out ulong known);
+        StateMark? mark = Guid.TryParse(query["digest"], out Guid digest) ? new(known, digest) : null;
+        return AnsweredAsync(context, PeerJson.Default.ViewReply, () => _services.Metadata.ReplyAsync(
+            after, mark, s_watchLimit, context.RequestAborted));
     }
 
     private static Task ToldAsync<T>(HttpContext context, JsonTypeInfo<T> type, Func<T, Task> work) =>

@@ -194,8 +194,8 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     public Task<int> ReserveExportAsync(string volume) => (Find(volume) ?? throw new CommandException(
         ExitCode.NotFound, $"volume {volume} is not attached here")).ReserveExportAsync();
 
-    /// <summary>The status of all attachments, including those that are still starting.</summary>
-    public async Task<IReadOnlyList<AttachmentReport>> ReportAsync()
+    /// <summary>The status of the attachments, including those that are still starting.</summary>
+    public async Task<IReadOnlyList<AttachmentReport>> ReportAsync(ReportScope? only = null)
     {
         ServedVolume[] begun;
         lock (_lock)
@@ -203,7 +203,8 @@ internal sealed partial class NodeVolumes(VolumeServices host)
             begun = [.. _begun.Values.OfType<ServedVolume>().Except(_attached.Values)];
         }
 
-        return await Task.WhenAll(All.Concat(begun).Select(one => one.ReportAsync()));
+        return await Task.WhenAll(All.Concat(begun).Where(one => only is null || one.Id == only.Volume)
+            .Select(one => one.ReportAsync()));
     }
 
     /// <summary>Lost volumes that this daemon had served or had found at startup.</summary>

@@ -270,12 +270,23 @@ internal sealed partial class ServedVolume
 
                 Task due = await StepAsync(state);
                 using var looked = CancellationTokenSource.CreateLinkedTokenSource(ending);
-                await Task.WhenAny(due, _host.Metadata.ChangedAsync(state.Revision, looked.Token));
+                await Task.WhenAny(due, UntilConcernedAsync(state, looked.Token));
                 await looked.CancelAsync();
             }
         }
         catch (OperationCanceledException) when (ending.IsCancellationRequested)
         {
+        }
+    }
+
+    // A step wakes the volume's loop several times, which the changes of other volumes must not cause.
+    private async Task UntilConcernedAsync(ClusterState seen, CancellationToken cancellationToken)
+    {
+        VolumeRecord? volume = seen.Volume(Name);
+        ClusterState state = seen;
+        while (ReferenceEquals(state.Volume(Name), volume) && ReferenceEquals(state.Nodes, seen.Nodes))
+        {
+            state = await _host.Metadata.ChangedAsync(state.Revision, cancellationToken);
         }
     }
 

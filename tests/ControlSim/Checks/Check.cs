@@ -7,7 +7,7 @@ internal abstract class Check
 {
     public static Check[] AllFor(World world) =>
     [
-        new PatienceCheck(world),
+        new PatienceCheck(world), new MetadataCheck(world),
         new CopyCheck(world), new NumberCheck(world), new HealthCheck(world), new ProgressCheck(),
         new ContentsCheck(world), new SnapshotCheck(world), new StandbyCheck(world),
     ];

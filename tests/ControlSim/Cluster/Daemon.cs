@@ -65,7 +65,7 @@ internal sealed class Daemon : IClusterHost, IClusterNode
         Data = "/data", Run = "/run", Listen = IPAddress.None, WindowBytes = 0, Direct = default, Loops = 0,
         LogFormat = default, CertificateLife = default, OrphanLife = TimeSpan.FromSeconds(15),
         StatusTimeout = TimeSpan.FromMilliseconds(300),
-        Control = new ControlOptions { RebuildMs = Cluster.RebuildMs, UnheardMs = 6000 },
+        Control = new ControlOptions { RebuildMs = Cluster.RebuildMs, UnheardMs = 6000, SingleFailovers = 1 },
     };
 
     public NodeContext Context { get; }

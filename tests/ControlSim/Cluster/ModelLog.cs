@@ -1,3 +1,5 @@
+using System.Text.Json;
+
 namespace Ublk.ControlSim;
 
 /// <summary>A daemon's way to the log, with the outcomes that <see cref="ClusterMetadata"/> has.</summary>
@@ -39,7 +41,7 @@ internal sealed class ModelLog : INodeMetadata
         if (state.Revision > State.Revision ||
             (state.Revision == State.Revision && votes && !ReferenceEquals(state, State)))
         {
-            _daemon.Host.Saved = votes ? state : state.WithoutSecrets();
+            _daemon.Host.Saved = votes ? state : Receive(state);
             _ = _newest.Offer(_daemon.Host.Saved, votes);
             _daemon.Time.After(0, _daemon.Volumes.Follow);
         }
@@ -87,12 +89,42 @@ internal sealed class ModelLog : INodeMetadata
         ? ProposeAsync(_daemon.Host, command, cancellationToken)
         : Task.FromException<CommandAnswer>(NoLeader());
 
+    public Task<CommandAnswer> ProposeHereAsync(
+        ReadOnlyMemory<byte> command, CancellationToken cancellationToken = default) => IsLeader
+        ? SendAsync(
+            _daemon.Host, JsonSerializer.Deserialize(command.Span, MetadataJson.Default.ClusterCommand)!,
+            cancellationToken)
+        : Task.FromException<CommandAnswer>(NoLeader());
+
     public Task<ulong> BarrierHereAsync(CancellationToken cancellationToken = default) =>
         _cluster.IsLedBy(_daemon) ? Task.FromResult(State.Revision) : Task.FromException<ulong>(NoLeader());
 
     private static MetadataException NoLeader() => new(MetadataError.Unavailable, "there is no leader");
 
     private static MetadataException Unknown() => new(MetadataError.OutcomeUnknown, "the outcome is unknown");
+
+    // The watch of a node that does not vote, at one voter after the other.
+    private ClusterState Receive(ClusterState state)
+    {
+        // Now and then its revision has other contents than the log's, as after a restore or a downgrade.
+        bool isForked = state.Revision % 7 == 0 && State.Volumes.Count > 0;
+        ClusterState known = !isForked ? State
+            : State with { Volumes = [State.Volumes[0] with { Epoch = 1 }, .. State.Volumes.Skip(1)] };
+        Host voter = _cluster.Voters[(int)(state.Revision % (ulong)_cluster.Voters.Count)];
+        bool areNew = Math.Min(voter.Level, _daemon.Host.Level) >= ClusterRules.ScaleLevel;
+        var reply = ViewReply.Of(
+            new MetadataView(state, Voters, Leader),
+            voter.Daemon?.Log._newest.Find(areNew ? StateMark.Of(known) : null));
+        if (_cluster.World.UsesJson)
+        {
+            reply = JsonSerializer.Deserialize(
+                JsonSerializer.Serialize(reply, PeerJson.Default.ViewReply), PeerJson.Default.ViewReply)!;
+        }
+
+        ClusterState? received = reply.ToView(known)?.State;
+        _cluster.World.Check<MetadataCheck>().OnReceived(_daemon, reply, received, state);
+        return received ?? state.WithoutSecrets();
+    }
 
     private async ValueTask<Host> FindLeaderAsync(CancellationToken cancellationToken)
     {
@@ -118,6 +150,11 @@ internal sealed class ModelLog : INodeMetadata
             return new() { Status = CommandStatus.Refused, Problem = problem, Reason = Reasons.OldProgram };
         }
 
+        return await SendAsync(to, command, ended);
+    }
+
+    private async Task<CommandAnswer> SendAsync(Host to, ClusterCommand command, CancellationToken ended)
+    {
         bool Fails() => _cluster.IsDoubtful && _cluster.World.Random.OneIn(5);
         (CommandAnswer? answer, ClusterState state) = await _daemon.Network.CallAsync(
             to, 5000,

@@ -48,7 +48,7 @@ internal sealed class Program(string[] args)
         .SelectMany(type => type.Assembly.GetTypes()).SelectMany(type => type.GetProperties())
         .Where(one => one.GetMethod is { IsStatic: true } && one.PropertyType.IsSubclassOf(typeof(Endpoint)))
         .Select(one => (Endpoint)one.GetValue(null)!).Where(route => route.Method != "GET")
-        .Select(route => route.Name).Append(SnapshotCheck.Expiry)
+        .Select(route => route.Name).Append(SnapshotCheck.Expiry).Concat(MetadataCheck.Paths)
         .Union(Profile.All.SelectMany(one => one.Verbs).Select(verb => verb.Name), StringComparer.Ordinal);
 
     private string? Text(string option) => args.SkipWhile(word => word != option).ElementAtOrDefault(1);

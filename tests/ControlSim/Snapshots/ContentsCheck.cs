@@ -132,7 +132,7 @@ internal sealed class ContentsCheck(World world) : Check
             case EndRound:
                 Complete(cluster, now, At(now.Common!.OtherMark));
                 break;
-            case BeginRollback or BeginStandby or AttachVolume
+            case BeginRollback or BeginStandby or AttachVolume or FailOverVolumes
                 when VolumeVerbs.IsUsed(now) && now.Unavailability is not null:
                 world.Fail("overwritten in use", $"{now.Name} has a host, but {now.Unavailability}");
                 break;

@@ -183,7 +183,8 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
             CertificateExpiresAt = daemon.Time.GetUtcNow().AddDays(90),
             HasDevices = true, DecidesRemovals = true,
             Control = daemon.Control.Notes,
-            Attachments = [.. daemon.Volumes.All.Select(one => one.Report())],
+            Attachments = [.. daemon.Volumes.All.Where(one => only is null || one.Id == only.Volume)
+                .Select(one => one.Report())],
             Replicas = [.. StatusesOf(only)],
             Orphans = [.. Replicas.Where(one => only is null && one.Disk.IsReadable && ListerOf(one) is null)
                 .Select(one => one.Image)],

@@ -147,6 +147,9 @@ internal sealed class TestNode : IMetadataPeers
     /// <summary>Called before this node is invited.</summary>
     public Func<Task>? Invited { get; set; }
 
+    /// <summary>Sees each reply to a watch of this node, and may replace it.</summary>
+    public Func<ViewReply, ViewReply> OnReply { get; set; } = reply => reply;
+
     /// <summary>The requests that this node has received.</summary>
     public ConcurrentQueue<string> Asked { get; } = new();
 
@@ -202,11 +205,11 @@ internal sealed class TestNode : IMetadataPeers
             return answer;
         });
 
-    Task<MetadataView> IMetadataPeers.WatchAsync(
-        string address, ulong revision, CancellationToken cancellationToken) =>
-        Unanswered == address ? HangAsync<MetadataView>(cancellationToken)
-        : AskAsync(address, "watch", (node, metadata) => metadata.ViewAsync(
-            revision, s_longPoll, withSecrets: false, cancellationToken));
+    Task<ViewReply> IMetadataPeers.WatchAsync(
+        string address, ulong revision, StateMark? known, CancellationToken cancellationToken) =>
+        Unanswered == address ? HangAsync<ViewReply>(cancellationToken)
+        : AskAsync(address, "watch", async (_, metadata) =>
+            OnReply(await metadata.ReplyAsync(revision, known, s_longPoll, cancellationToken)));
 
     Task<ulong> IMetadataPeers.BarrierAsync(
         string address, bool isRelayed, CancellationToken cancellationToken) =>
