@@ -131,7 +131,10 @@ internal sealed class ControlLoop : IAsyncDisposable
 
         foreach (ControlAction[] actions in plan.Actions.Chunk(plan.ActionsPerCommand))
         {
-            Task<CommandAnswer> proposed = ProposeAsync(node, [.. actions.Select(CommandOf)]);
+            Task<CommandAnswer> proposed = ProposeAsync(
+                node,
+                plan.ActionsPerCommand == 1 ? CommandOf(actions[0])
+                    : new FailOverVolumes([.. actions.Select(CommandOf)]));
             for (int part = 0; part < actions.Length; part++)
             {
                 _ = EndAsync(node, actions[part], proposed, part);
@@ -200,10 +203,12 @@ internal sealed class ControlLoop : IAsyncDisposable
         action is TakeOverAction attach ? attach.Command : ((ReleaseAction)action).Command;
 
     // Never forwarded: another leader must decide from the heartbeats that it receives itself.
-    private static async Task<CommandAnswer> ProposeAsync(IClusterNode node, ClusterCommand[] commands)
+    private static async Task<CommandAnswer> ProposeAsync(IClusterNode node, ClusterCommand command)
     {
-        CommandAnswer answer = commands is [var only] ? await node.Metadata.ExecuteHereAsync(only)
-            : await node.Metadata.ProposeHereAsync(CommandLevels.Encode(new FailOverVolumes(commands)));
+        // The controller has checked the level of a joined command.
+        CommandAnswer answer = command is FailOverVolumes
+            ? await node.Metadata.ProposeHereAsync(CommandLevels.Encode(command))
+            : await node.Metadata.ExecuteHereAsync(command);
         if (answer.Status == CommandStatus.Done)
         {
             // The other voters learn of the commit in the next round; the barrier starts one at once.

@@ -60,12 +60,15 @@ internal sealed class Daemon : IClusterHost, IClusterNode
 
     public ModelStore Store => field ??= new(this);
 
-    public NodeSettings Settings { get; } = new()
+    public NodeSettings Settings => field ??= new()
     {
         Data = "/data", Run = "/run", Listen = IPAddress.None, WindowBytes = 0, Direct = default, Loops = 0,
         LogFormat = default, CertificateLife = default, OrphanLife = TimeSpan.FromSeconds(15),
         StatusTimeout = TimeSpan.FromMilliseconds(300),
-        Control = new ControlOptions { RebuildMs = Cluster.RebuildMs, UnheardMs = 6000, SingleFailovers = 1 },
+        Control = new ControlOptions
+        {
+            RebuildMs = Cluster.RebuildMs, UnheardMs = 6000, SingleFailovers = Host.Id == 1 ? 1 : 0,
+        },
     };
 
     public NodeContext Context { get; }
