@@ -17,6 +17,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
     private static readonly Mistake[] s_unseen =
     [
         Mistake.HoleOfSourceTrusted, Mistake.HoleNotSynced, Mistake.HoleNotCommitted, Mistake.HoleHidesWrite,
+        Mistake.ScrubTrustsOneHole,
         Mistake.FollowerForgets,
         Mistake.BacklogSentAtOnce, Mistake.BacklogOvertaken, Mistake.BacklogOutlivesSession,
         Mistake.FormerAnswersCount, Mistake.AppliedTwice, Mistake.AppliedClaimedAfterPowerLoss,

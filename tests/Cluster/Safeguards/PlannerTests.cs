@@ -91,6 +91,9 @@ public sealed class PlannerTests
         TestNode alpha = cluster.Alpha;
         await alpha.ServeAsync(
             new VolumeRequest { Name = "db", SizeBytes = 512 * Mebibyte, Nodes = ["alpha", "beta"] });
+        long[] places = ScatteredWrites.Places(0, 512, Mebibyte, blocks: 1);
+        await new ScatteredWrites(alpha.SocketOf("db"), "db", places, 1).WriteAsync();
+        await TestCluster.UntilInSyncAsync(alpha, "db");
         cluster.Slow(1);
         await alpha.DoAsync("job", "cancel", await alpha.BeginAsync("volume", "scrub", "db"));
         await alpha.UntilLoggedAsync("found no difference; was interrupted");
