@@ -25,9 +25,8 @@ internal static class ServeCommand
         ]),
         new("Performance",
         [
-            "--window", "--backlog",
-            "--pacing", "--polling", "--batching", "--fast-records", "--direct", "--loops",
-            "--processor",
+            "--window", "--backlog", "--pacing", "--polling", "--batching", "--fast-records", "--direct",
+            "--loops", "--processor",
         ]),
     ];
 
