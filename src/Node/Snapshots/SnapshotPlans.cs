@@ -21,9 +21,12 @@ internal static class SnapshotPlans
             return new End("it has the contents of its snapshot");
         }
 
-        // Another rollback may have begun, and even ended, before this look.
+        // Another rollback may have begun, and even ended, before this look. Beside older nodes, only its
+        // job shows that.
         RestoreRecord last = volume.Restore ??
-            volume.Restored?.LastOrDefault(span => span.Epoch >= own.FirstEpoch)?.Restore ?? own;
+            volume.Restored?.LastOrDefault(span => span.Epoch >= own.FirstEpoch)?.Restore ??
+            goal.State.Jobs.SelectMany(job => job.Steps).LastOrDefault(
+                one => one.Volume == volume.Id && one.Restore?.FirstEpoch >= own.FirstEpoch)?.Restore ?? own;
         if (last.Source != own.Source)
         {
             return new End($"a rollback to snapshot {last.Title} has taken this one's place", ExitCode.Busy);

@@ -68,9 +68,10 @@ internal sealed class SnapshotCheck(World world) : Check
             ModelStore store = disk.Host.Daemon!.Store;
 
             // A rollback that has begun may use the space that only its own source would need afterwards.
-            // Space that was granted is not taken back for the first snapshot on a disk.
-            if (attachment.HasFrontend || disk.Images.TrueForAll(one => one.Kept is null ||
-                one.KeptAtMs > attachment.Served.WorksSinceMs ||
+            // Space that was granted is not taken back for the first snapshot on a disk. No estimate
+            // foresees the repair of a block that has rotted unnoticed.
+            if (attachment.HasFrontend || attachment.Writer.HasRepaired || disk.Images.TrueForAll(one =>
+                one.Kept is null || one.KeptAtMs > attachment.Served.WorksSinceMs ||
                 IsSource(disk.Host.Cluster.State, one.Kept.Key)))
             {
                 _ = _filledByOwnWriteAtMs.Remove(disk);

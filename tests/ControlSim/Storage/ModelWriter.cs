@@ -33,6 +33,9 @@ internal sealed class ModelWriter(ModelAttachment attachment, ulong epoch)
     /// <summary>The replicas that it reached at its last look.</summary>
     public List<ModelReplica> Stream { get; private set; } = [];
 
+    /// <summary>Whether it has overwritten a rotten block of the replica that it reads first.</summary>
+    public bool HasRepaired { get; private set; }
+
     public bool HasLease => Stage == PrimaryStage.Serving && HasQuorum(InForce, IsPresent);
 
     private VolumeRecord Volume => attachment.Volume;
@@ -89,6 +92,7 @@ internal sealed class ModelWriter(ModelAttachment attachment, ulong epoch)
         }
 
         _written[block] = Position = Position with { Sequence = Position.Sequence + 1 };
+        HasRepaired |= Stream.Find(one => one.IsWhole)?.Blocks[block] is { IsRotten: true };
         foreach (ModelReplica replica in Stream)
         {
             replica.Put(block, stamp == 0 ? null : new Block(stamp), Position);
