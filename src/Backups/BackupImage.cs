@@ -20,6 +20,9 @@ internal sealed class BackupImage : IFrozenImage
     /// <summary>The repository's full address.</summary>
     public string Address => _repository.Address;
 
+    /// <inheritdoc cref="IObjectStore.InFlight"/>
+    public int InFlight => _repository.Store.InFlight;
+
     public long SizeBytes => Manifest.SizeBytes;
 
     public int BlockBytes => Manifest.BlockBytes;

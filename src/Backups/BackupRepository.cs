@@ -12,11 +12,12 @@ namespace Ublk.Backups;
 /// </summary>
 internal sealed partial class BackupRepository : IDisposable
 {
-    /// <summary>How many chunks are worked on at once: enough to hide round trips.</summary>
+    /// <summary>How many chunks at once keep a disk or a volume busy.</summary>
     public const int InFlight = 8;
 
+    public const string Chunks = "chunks/";
+
     private const string Backups = "backups/";
-    private const string Chunks = "chunks/";
     private const string Damaged = "damaged/";
     private const string Protected = "protected/";
 
@@ -41,10 +42,10 @@ internal sealed partial class BackupRepository : IDisposable
     private string Suffix => Config.IsEncrypted ? ".zst.age" : ".zst";
 
     /// <summary>Works on many chunks, each with a buffer of its own; the first failure ends all.</summary>
-    public static Task ForEachAsync<T>(
+    public Task ForEachAsync<T>(
         IEnumerable<T> items, Func<T, Memory<byte>, CancellationToken, Task> work, CancellationToken ended) =>
         Parallel.ForEachAsync(
-            items, new ParallelOptions { MaxDegreeOfParallelism = InFlight, CancellationToken = ended },
+            items, new ParallelOptions { MaxDegreeOfParallelism = Store.InFlight, CancellationToken = ended },
             async (item, token) =>
             {
                 using IMemoryOwner<byte> buffer = MemoryPool<byte>.Shared.Rent(Manifest.ChunkBytes);

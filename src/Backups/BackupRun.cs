@@ -99,7 +99,7 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
             Settings = Settings,
         };
         ChunkName[] mended = [.. _stored.Where(stock.Damaged.Contains)];
-        await BackupRepository.ForEachAsync(
+        await repository.ForEachAsync(
             mended, (name, _, token) => repository.NoteAsync(name, isDamaged: false, token), ended);
 
         // A snapshot's backup keeps its name, and so its protection, when it is made again.
@@ -181,12 +181,16 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         IFrozenImage image, BackupPlan plan, ChunkIndex stock, CancellationToken ended)
     {
         double totalBytes = plan.Reads.Sum(part => part.LengthBytes);
+
+        // A distant store has more chunks in flight than the volume's disk should get reads.
+        using var reads = new SemaphoreSlim(BackupRepository.InFlight);
         try
         {
-            await BackupRepository.ForEachAsync(plan.Reads, async (part, buffer, token) =>
+            await repository.ForEachAsync(plan.Reads, async (part, buffer, token) =>
             {
                 held.Require();
-                await StoreAsync(image, part, buffer, stock, token);
+                Memory<byte> plain = await ReadAsync(image, part, buffer, reads, token);
+                await StoreAsync(BackupPlan.NumberOf(part), plain, stock, token);
                 attendance.Progress(Interlocked.Add(ref _readBytes, part.LengthBytes) / totalBytes);
             }, ended);
         }
@@ -202,20 +206,33 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         await repository.Store.FlushAsync(ended);
     }
 
-    private async Task StoreAsync(
-        IFrozenImage image, ByteRange part, Memory<byte> buffer, ChunkIndex stock, CancellationToken ended)
+    // Returns the whole chunk in which the part lies.
+    private static async Task<Memory<byte>> ReadAsync(
+        IFrozenImage image, ByteRange part, Memory<byte> buffer, SemaphoreSlim reads, CancellationToken ended)
     {
-        long number = BackupPlan.NumberOf(part);
-        Memory<byte> plain = buffer[..Manifest.LengthOf(number, image.SizeBytes)];
+        Memory<byte> plain = buffer[..Manifest.LengthOf(BackupPlan.NumberOf(part), image.SizeBytes)];
         if (part.LengthBytes < plain.Length)
         {
             plain.Span.Clear();
         }
 
-        await image.ReadAsync(
-            part.OffsetBytes,
-            plain.Slice((int)(part.OffsetBytes % Manifest.ChunkBytes), (int)part.LengthBytes),
-            ended);
+        await reads.WaitAsync(ended);
+        try
+        {
+            await image.ReadAsync(
+                part.OffsetBytes,
+                plain.Slice((int)(part.OffsetBytes % Manifest.ChunkBytes), (int)part.LengthBytes),
+                ended);
+            return plain;
+        }
+        finally
+        {
+            _ = reads.Release();
+        }
+    }
+
+    private async Task StoreAsync(long number, Memory<byte> plain, ChunkIndex stock, CancellationToken ended)
+    {
         if (!plain.Span.ContainsAnyExcept((byte)0))
         {
             return;

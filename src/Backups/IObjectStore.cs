@@ -19,6 +19,9 @@ internal interface IObjectStore : IDisposable
     /// <summary>Its address, as an operator types it.</summary>
     string Address { get; }
 
+    /// <summary>How many chunks to work on at once. Each takes up to 3 MiB of memory.</summary>
+    int InFlight => BackupRepository.InFlight;
+
     /// <summary>Reads an object; null if it does not exist.</summary>
     Task<byte[]?> GetAsync(string key, CancellationToken cancellationToken) =>
         GetAsync(key, startBytes: null, cancellationToken);

@@ -190,7 +190,7 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         }
 
         int done = 0;
-        await BackupRepository.ForEachAsync(items, async (item, _, token) =>
+        await repository.ForEachAsync(items, async (item, _, token) =>
         {
             using var limit = new CancellationTokenSource(s_deletionLimit, attendance.Time);
             using var both = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);

@@ -75,7 +75,7 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
     {
         await CopyAsync(file.Write, ended);
         file.Sync();
-        await BackupRepository.ForEachAsync(manifest.Chunks, async (chunk, buffer, token) =>
+        await repository.ForEachAsync(manifest.Chunks, async (chunk, buffer, token) =>
         {
             int length = await RandomAccess.ReadAsync(file.Handle, buffer, chunk.OffsetBytes, token);
             if (repository.NameOf(buffer.Span[..length]) != chunk.Name)
@@ -162,7 +162,7 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
         int done = 0;
         try
         {
-            await BackupRepository.ForEachAsync(manifest.Chunks, async (chunk, buffer, token) =>
+            await repository.ForEachAsync(manifest.Chunks, async (chunk, buffer, token) =>
             {
                 Memory<byte> plain = buffer[..manifest.LengthOf(chunk.Number)];
                 await ReadAsync(chunk, plain, token);

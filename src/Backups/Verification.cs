@@ -100,7 +100,7 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
         int[] unread = [.. Enumerable.Range(0, manifest.Chunks.Count)
             .Where(place => _read.Add(manifest.Chunks[place].Name))];
         int done = 0;
-        return BackupRepository.ForEachAsync(unread, async (place, buffer, token) =>
+        return repository.ForEachAsync(unread, async (place, buffer, token) =>
         {
             ChunkEntry chunk = manifest.Chunks[place];
             if (await ProblemOfAsync(chunk.Name, buffer[..manifest.LengthOf(chunk.Number)], token)
@@ -151,7 +151,7 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
 
         try
         {
-            await BackupRepository.ForEachAsync(
+            await repository.ForEachAsync(
                 news, (name, _, token) => repository.NoteAsync(name, _problems.ContainsKey(name), token),
                 ended);
             await repository.Store.FlushAsync(ended);

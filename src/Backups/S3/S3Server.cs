@@ -66,13 +66,17 @@ internal sealed class S3Server : IDisposable
     /// <param name="target">Path and query, escaped.</param>
     /// <param name="body">What a PUT stores.</param>
     /// <param name="startBytes">How much of its beginning a GET wants; null for all.</param>
+    /// <param name="window">Where each attempt waits for its turn; null to send at once.</param>
     /// <exception cref="S3Exception">Its message says what the server does.</exception>
     public async Task<S3Reply> SendAsync(
-        HttpMethod method, string target, ReadOnlyMemory<byte> body, int? startBytes,
+        HttpMethod method, string target, ReadOnlyMemory<byte> body, int? startBytes, S3Window? window,
         CancellationToken cancellationToken)
     {
         int attempts = 0;
-        async Task<S3Reply> TryAsync(string region, CancellationToken token)
+        Task<S3Reply> TryAsync(string region, CancellationToken token) =>
+            window?.RunAsync(() => TryNowAsync(region, token), token) ?? TryNowAsync(region, token);
+
+        async Task<S3Reply> TryNowAsync(string region, CancellationToken token)
         {
             using HttpRequestMessage request = Signed(method, target, body, region);
             request.Headers.Range = startBytes is null ? null : new RangeHeaderValue(0, startBytes - 1);

@@ -11,6 +11,7 @@ internal sealed class S3Store : IObjectStore
 {
     private readonly S3Address _address;
     private readonly S3Server _server;
+    private readonly S3Window _window;
     private readonly string _endpoint;
 
     private S3Store(S3Address address, S3Credentials credentials, TimeProvider time)
@@ -18,9 +19,12 @@ internal sealed class S3Store : IObjectStore
         _address = address;
         _endpoint = credentials.Endpoint.GetLeftPart(UriPartial.Authority);
         _server = new S3Server(credentials, time);
+        _window = new S3Window(time);
     }
 
     public string Address => _address.ToString();
+
+    public int InFlight => S3Window.MaxRequests;
 
     /// <summary>Opens s3://BUCKET/PREFIX. Nothing is sent yet.</summary>
     /// <exception cref="CommandException">The address or the file is not usable.</exception>
@@ -88,7 +92,11 @@ internal sealed class S3Store : IObjectStore
         while (token is not null);
     }
 
-    public void Dispose() => _server.Dispose();
+    public void Dispose()
+    {
+        _server.Dispose();
+        _window.Dispose();
+    }
 
     private string PathOf(string key) => string.Join(
         '/', $"/{_address.Bucket}/{_address.Prefix}{key}".Split('/').Select(Uri.EscapeDataString));
@@ -97,9 +105,11 @@ internal sealed class S3Store : IObjectStore
         string what, HttpMethod method, string target, ReadOnlyMemory<byte> body, int? startBytes,
         CancellationToken token)
     {
+        // The renewal of a lock must not wait behind the chunks.
+        bool isChunk = target.StartsWith(PathOf(BackupRepository.Chunks), StringComparison.Ordinal);
         try
         {
-            return await _server.SendAsync(method, target, body, startBytes, token);
+            return await _server.SendAsync(method, target, body, startBytes, isChunk ? _window : null, token);
         }
         catch (S3Exception e)
         {

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
+using Ublk.Backups;
 using Ublk.Replication.Snapshots;
 
 namespace Ublk.Cli.Snapshot;
@@ -66,13 +67,14 @@ internal static class ImagePieces
     {
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         using IEnumerator<ByteRange> next = pieces.GetEnumerator();
+        int inFlight = image is BackupImage backup ? backup.InFlight : ReadsInFlight;
         var reads = new Queue<(ByteRange Piece, byte[] Buffer, Task Done)>();
         try
         {
             while (true)
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                while (reads.Count < ReadsInFlight && next.MoveNext())
+                while (reads.Count < inFlight && next.MoveNext())
                 {
                     byte[] buffer = ArrayPool<byte>.Shared.Rent(PieceBytes);
                     Memory<byte> part = buffer.AsMemory(0, (int)next.Current.LengthBytes);

@@ -31,6 +31,27 @@ public sealed class S3FaultTests : IDisposable
     }
 
     [Fact]
+    public async Task ALockDoesNotWaitBehindTheChunks()
+    {
+        using var ending = new CancellationTokenSource();
+        Task chunks = Task.WhenAll(
+            Enumerable.Range(0, _store.InFlight).Select(i => _store.GetAsync($"chunks/{i}", ending.Token)));
+        List<TcpClient> unanswered = [];
+        while (unanswered.Count < S3Window.MinRequests)
+        {
+            unanswered.Add(await _listener.AcceptTcpClientAsync());
+            await unanswered[^1].GetStream().ReadExactlyAsync(new byte[1]);
+        }
+
+        Serve(Answer(200, ""));
+        await _store.PutAsync("locks/a", default, default);
+        Assert.StartsWith("PUT /bucket/p/locks/a", Assert.Single(_requests), StringComparison.Ordinal);
+        await ending.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => chunks);
+        unanswered.ForEach(client => client.Dispose());
+    }
+
+    [Fact]
     public async Task PassingFaultsAreOutlasted()
     {
         Serve(
