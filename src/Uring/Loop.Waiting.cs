@@ -1,9 +1,24 @@
+using Ublk.Uring.Native;
+
 namespace Ublk.Uring;
 
-/// <content>How a loop waits for work.</content>
+/// <content>How a loop waits for work, and how much of its time it works.</content>
 public sealed partial class Loop
 {
     private readonly IdlePolling _polling = new();
+    private readonly LoopLoad _load;
+
+    // The thread's processor time before the loop began, and in polls that found nothing.
+    private long _idleNs = ThreadClock.UsedNs;
+
+    /// <summary>
+    /// The processor time that it has used, without polls that found nothing. Up to 0.1 s of its latest work
+    /// are not counted yet. Any thread.
+    /// </summary>
+    public long BusyNs => _load.BusyNs;
+
+    /// <summary>The share of about the last 10 s in which it was busy, from 0 to 1. Any thread.</summary>
+    public double BusyShare => _load.ShareAt(NowNs);
 
     /// <summary>How many waits have begun with a poll.</summary>
     public long PollCount { get; private set; }
@@ -36,6 +51,7 @@ public sealed partial class Loop
     private long Poll(long until)
     {
         PollCount++;
+        long? idleFrom = null;
         while (true)
         {
             // The kernel posts completions only within this call.
@@ -46,7 +62,13 @@ public sealed partial class Loop
                 return before;
             }
 
+            // The wall clock would also count the time that other threads get from the yield.
+            idleFrom ??= ThreadClock.UsedNs;
             _ = Thread.Yield();
+            long usedNs = ThreadClock.UsedNs;
+            _idleNs += usedNs - idleFrom.Value;
+            idleFrom = usedNs;
+
             long after = NowNs;
             _polling.OnYielded(after - before, after);
         }

@@ -48,6 +48,7 @@ public sealed partial class Loop : IDisposable
     {
         Options = options;
         _time = time;
+        _load = new LoopLoad(NowNs);
         Ring = Ring.Create(new RingOptions(SubmissionEntries, (uint)options.MaxOperations * 4));
         Buffers = new BufferTable(Ring, options.BufferTableSlots);
         Files = new FileTable(Ring, options.FileTableSlots);
@@ -276,6 +277,11 @@ public sealed partial class Loop : IDisposable
     private int Dispatch(int budget)
     {
         RoundNs = NowNs;
+        if (_load.IsDue(RoundNs))
+        {
+            _load.Record(ThreadClock.UsedNs - _idleNs, RoundNs);
+        }
+
         int handled = 0;
         while (handled < budget && Ring.TryReap(out CompletionEntry completion))
         {

@@ -52,7 +52,7 @@ internal sealed record NodeLoopOptions
 }
 
 /// <summary>
-/// The loops of a node. A volume's replica and attachment share one loop: the one with the fewest volumes
+/// The loops of a node. A volume's replica and attachment share one loop: the one that was least loaded
 /// when the first of them was assigned. Other nodes connect to a single address and name the volume in the
 /// TLS server name. The connection then moves to that volume's loop, so peers need not know the number of
 /// loops. Any thread.
@@ -64,6 +64,7 @@ internal sealed class NodeLoops
     private readonly NodeLoop[] _loops;
     private readonly Lock _lock = new();
     private readonly Dictionary<VolumeId, List<LoopSeat>> _seats = [];
+    private readonly Dictionary<NodeLoop, int> _volumeCounts = [];
     private readonly IConnectionListener? _listener;
     private readonly SessionAcceptor? _acceptor;
     private Task _accepting = Task.CompletedTask;
@@ -80,6 +81,9 @@ internal sealed class NodeLoops
             new SessionAcceptorOptions { MaxSessions = NodeLoop.MaxConnections },
             new TlsSessionHost(tls, new Host(loops), time), options.OnRefused);
     }
+
+    /// <summary>The <see cref="Loop.BusyNs"/> of each loop, in their order.</summary>
+    public IEnumerable<long> BusyNs => _loops.Select(loop => loop.Loop.BusyNs);
 
     /// <summary>For a witness: no thread, no io_uring and no port.</summary>
     public static NodeLoops None() => new();
@@ -116,6 +120,13 @@ internal sealed class NodeLoops
     public static string NameOf(VolumeId volume) => $"{NamePrefix}{volume}";
 
     /// <summary>
+    /// A loop's volumes, with a new one, for each tenth of its time that is idle. The busy time alone would
+    /// give a whole batch of new volumes to one loop, and finer steps would let noise decide.
+    /// </summary>
+    public static double LoadOf(int volumes, double busyShare) =>
+        (volumes + 1) / Math.Max(1, Math.Ceiling(10 * (1 - busyShare)));
+
+    /// <summary>
     /// Assigns a volume to a loop. All seats held for a volume at the same time refer to the same loop. The
     /// holder disposes its seat when it no longer uses the loop.
     /// </summary>
@@ -123,9 +134,7 @@ internal sealed class NodeLoops
     {
         lock (_lock)
         {
-            NodeLoop home = _seats.GetValueOrDefault(volume)?[0].Home ??
-                _loops.MinBy(loop => _seats.Values.Count(held => held[0].Home == loop)) ??
-                throw new CommandException(ExitCode.Usage, "this node is a witness, and has no volumes");
+            NodeLoop home = _seats.GetValueOrDefault(volume)?[0].Home ?? AddToLeastLoaded();
             var seat = new LoopSeat(volume, home, Return);
             _seats[volume] = [.. _seats.GetValueOrDefault(volume, []), seat];
             return seat;
@@ -170,6 +179,16 @@ internal sealed class NodeLoops
         }
     }
 
+    // Under the lock.
+    private NodeLoop AddToLeastLoaded()
+    {
+        NodeLoop home =
+            _loops.MinBy(loop => LoadOf(_volumeCounts.GetValueOrDefault(loop), loop.Loop.BusyShare)) ??
+            throw new CommandException(ExitCode.Usage, "this node is a witness, and has no volumes");
+        _volumeCounts[home] = _volumeCounts.GetValueOrDefault(home) + 1;
+        return home;
+    }
+
     private void Return(LoopSeat seat)
     {
         lock (_lock)
@@ -178,6 +197,7 @@ internal sealed class NodeLoops
                 held.Count == 0)
             {
                 _ = _seats.Remove(seat.Volume);
+                _volumeCounts[seat.Home]--;
             }
         }
     }

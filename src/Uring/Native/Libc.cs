@@ -181,6 +181,13 @@ internal static unsafe partial class Libc
     [LibraryImport("libc", EntryPoint = "clock_gettime")]
     public static partial int GetTime(int clock, Span<long> time);
 
+    public static long NanosecondsOf(int clock)
+    {
+        Span<long> time = stackalloc long[2];
+        _ = GetTime(clock, time);
+        return (time[0] * 1_000_000_000) + time[1];
+    }
+
     [LibraryImport("libc", EntryPoint = "timer_create", SetLastError = true)]
     public static partial int CreateTimer(int clock, ReadOnlySpan<int> notice, out nint timer);
 

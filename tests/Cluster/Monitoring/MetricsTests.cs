@@ -81,6 +81,7 @@ public sealed class MetricsTests : IDisposable
         Assert.Equal(1, series["qublk_requests_total{volume=db,kind=flush}"]);
         Assert.Equal(4096, series["qublk_request_bytes_total{volume=db,kind=read}"]);
         await UntilAsync(host, all => all["qublk_disk_sync_duration_seconds_count{node=alpha}"] > 0 &&
+            all["qublk_loop_busy_seconds_total{node=alpha,loop=0}"] > 0 &&
             all["qublk_disk_promised_bytes{node=alpha}"] is > 50 << 20 and < 64 << 20);
     }
 

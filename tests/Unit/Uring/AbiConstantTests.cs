@@ -162,6 +162,8 @@ public sealed partial class AbiConstantTests
           Shared FIEMAP_EXTENT_SHARED
         BootClock
           Id CLOCK_BOOTTIME
+        ThreadClock
+          Id CLOCK_THREAD_CPUTIME_ID
         SignalTimer part
           AbsoluteTime TIMER_ABSTIME
         FileStatus

@@ -52,6 +52,17 @@ internal static class MetricCatalog
     public static Metric NodeDiskState { get; } =
         new("qublk_node_disk_state", Gauge, "1 for the state that the disk is in.", "node", "disk", "state");
 
+    public static Metric LoopBusy { get; } = new(
+        "qublk_loop_busy_seconds_total", Counter,
+        "Processor time that an I/O thread has used, without idle polling.", "node", "loop");
+
+    public static Metric GcPauses { get; } = new(
+        "qublk_gc_pause_seconds_total", Counter,
+        "Time for which the garbage collector has paused the daemon.", "node");
+
+    public static Metric GcCollections { get; } = new(
+        "qublk_gc_collections_total", Counter, "Garbage collections in the daemon.", "node");
+
     public static Metric CertificateExpiry { get; } = new(
         "qublk_certificate_expiry_timestamp_seconds", Gauge, "When the node's certificate expires.", "node");
 
@@ -148,7 +159,7 @@ internal static class MetricCatalog
         Requests, RequestFailures, RequestBytes, RequestDuration, RequestsWaiting, Departures,
         DiskSyncDuration, DiskSize,
         DiskFree, DiskPromised, NodeDiskSize, NodeDiskFree, NodeDiskPromised, NodeDiskState,
-        CertificateExpiry,
+        LoopBusy, GcPauses, GcCollections, CertificateExpiry,
         HasLeader, IsLeader, FailoverDuration, ScrubSuccess, DrillSuccess, Build,
     ];
 

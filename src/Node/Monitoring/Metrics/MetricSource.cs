@@ -52,6 +52,10 @@ internal sealed class MetricSource
             new(MetricCatalog.CertificateExpiry, self, node.Credentials.Life.EndsAt.ToUnixTimeSeconds()),
             new(MetricCatalog.FailoverDuration, [], 0, node.Control.Failovers.Durations),
             new(MetricCatalog.DiskSyncDuration, self, 0, _syncs.With(counters.Replicas)),
+            new(MetricCatalog.GcPauses, self, GC.GetTotalPauseDuration().TotalSeconds),
+            new(MetricCatalog.GcCollections, self, GC.CollectionCount(0)),
+            .. node.Services.Loops.BusyNs.Select(
+                (busyNs, loop) => new Sample(MetricCatalog.LoopBusy, [.. self, $"{loop}"], busyNs / 1e9)),
             .. NodeSamples.OfDisk(self, observed.ReportOf(node.Identity.Node)),
             .. NodeSamples.OfSuccesses(_successes.Known, state, node.Identity.Node),
             .. counters.Volumes.SelectMany(NodeSamples.OfRequests),
