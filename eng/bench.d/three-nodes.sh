@@ -29,6 +29,25 @@ fail() {
 # run COMMAND...: logs the output, which matters only after a failure.
 run() { "$@" >>"$files/log" 2>&1 || fail "$*"; }
 
+# milliseconds COMMAND...: how long it runs.
+milliseconds() {
+    local start=${EPOCHREALTIME/./}
+    run "$@"
+    echo $(((${EPOCHREALTIME/./} - start) / 1000))
+}
+
+# mount_xfs NODE: gives it XFS on a sparse file of its own.
+mount_xfs() {
+    mkdir "$store/$1"
+    truncate -s 400G "$files/disk$1"
+    run mkfs.xfs -K "$files/disk$1"
+    run mount -o loop,discard "$files/disk$1" "$store/$1"
+    run losetup --direct-io=on "$(findmnt -n -o SOURCE "$store/$1")"
+}
+
+# extents NODE: those of its only image.
+extents() { filefrag "$store/$1"/replicas/*.img | awk '{ print $2 }'; }
+
 begin() {
     local i
     for i in 1 2 3; do
