@@ -61,7 +61,7 @@ public sealed partial class ReplicaCut
                 changed = [.. DataRanges.Without(changed!, Predecessor!.GrainsSharedWith(imagePath))];
             }
 
-            writer.ClearSums(hasSums ? changed! : []);
+            writer.ClearSums(hasSums ? DataRanges.Without(changed!, data) : []);
             await this.ReadEachAsync(
                 hasSums && isCloned ? DataRanges.Common(data, changed!) : data,
                 isCloned ? writer.Sum : (ImageReading.Use)writer.Put + writer.Sum, pace, cancellationToken)

@@ -60,6 +60,22 @@ public static class DataRanges
         return new(start, end - start);
     }
 
+    /// <summary>The grains that ascending extents cover. In an old image, most grains have several.</summary>
+    internal static IEnumerable<ByteRange> WholeGrains(IEnumerable<(long Start, long End)> extents)
+    {
+        List<ByteRange> joined = [];
+        foreach ((long start, long end) in extents)
+        {
+            ByteRange.Append(joined, new ByteRange(start, end - start));
+        }
+
+        return from range in joined
+               let start = (range.OffsetBytes + Grain - 1) / Grain * Grain
+               let end = range.EndBytes / Grain * Grain
+               where end > start
+               select new ByteRange(start, end - start);
+    }
+
     /// <summary>Everything that is in either of two lists, ascending.</summary>
     public static List<ByteRange> Union(IEnumerable<ByteRange> one, IEnumerable<ByteRange> other)
     {

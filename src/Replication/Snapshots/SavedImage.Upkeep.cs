@@ -57,11 +57,7 @@ public sealed partial class SavedImage
 
     /// <summary>The whole grains that it shares with a synced file on its disk. Blocks.</summary>
     internal IEnumerable<ByteRange> GrainsSharedWith(string otherPath) =>
-        from range in FileExtents.Common(_path, otherPath)
-        let start = SnapshotWriter.ClonedOf(range.Start + StoreFormat.GrainBytes - 1)
-        let end = SnapshotWriter.ClonedOf(range.End)
-        where end > start
-        select new ByteRange(start, end - start);
+        DataRanges.WholeGrains(FileExtents.Common(_path, otherPath));
 
     /// <summary>Makes a file share its blocks below a size, which must be whole grains.</summary>
     internal void CloneInto(FileHandle file, long sizeBytes)

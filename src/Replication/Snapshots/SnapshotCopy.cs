@@ -65,8 +65,9 @@ public sealed class SnapshotCopy(IFrozenImage source, byte[] versions)
         writer.CloneAll(Neighbour, cloned);
         List<ByteRange> stale = DataRanges.Union(
             DataRanges.Common(changed, [new(0, size)]), cloned < size ? [new(cloned, size - cloned)] : []);
-        writer.ClearSums(stale);
-        writer.Clear(DataRanges.Without(stale, data));
+        ByteRange[] holes = [.. DataRanges.Without(stale, data)];
+        writer.ClearSums(holes);
+        writer.Clear(holes);
         return DataRanges.Common(stale, data);
     }
 }

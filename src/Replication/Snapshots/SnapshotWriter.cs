@@ -125,7 +125,7 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
     public void Sum(long offsetBytes, ReadOnlySpan<byte> bytes) =>
         Check(SnapshotChecksums.Write(sums, offsetBytes, bytes), "write");
 
-    /// <summary>Gives ranges the checksums of zeros.</summary>
+    /// <summary>Gives ranges the checksums of zeros. On XFS, each range waits for a disk write.</summary>
     public void ClearSums(IEnumerable<ByteRange> ranges)
     {
         foreach (ByteRange range in ranges)
