@@ -393,7 +393,8 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     }
 
     private bool IsDrained => _writes.IssuedCount == 0 && _copies.Count == 0 &&
-        _resync.Count == 0 && _context.Leaving.Count == 0 && _context.LeavingHoles.IsEmpty && !_flushes.IsBusy && !_start.IsSyncing;
+        _resync.Count == 0 && _context.Leaving.Count == 0 && _context.LeavingHoles.IsEmpty &&
+        !_flushes.IsBusy && !_start.IsSyncing;
 
     // A claim waits for reads too: a replica with a stalled disk is of no use to a recovery.
     private bool IsAtRest => IsDrained && _reads.IsIdle;

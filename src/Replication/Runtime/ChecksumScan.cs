@@ -110,7 +110,11 @@ public static class ChecksumScan
                 int length = (int)Math.Min(ChunkBytes, state.SizeBytes - at);
                 Span<byte> bytes = _memory.Slice(0, ChunkBytes).Span;
                 ReadPage(at);
-                if (IsMissing(at) || TryRead(bytes, at, length))
+                if (IsMissing(at) || IsHole(at, length))
+                {
+                    Compare([], at, length, isRead: true);
+                }
+                else if (TryRead(bytes, at, length))
                 {
                     Compare(bytes, at, length, isRead: true);
                 }
@@ -130,6 +134,10 @@ public static class ChecksumScan
 
         private bool IsMissing(long offset) =>
             state.Missing.Contains((int)(offset / StoreFormat.RegionBytes));
+
+        // Beyond the end of a shortened file there is no data, but no hole either.
+        private bool IsHole(long offset, int length) =>
+            image.IsHole(offset, length) && image.NextHole(offset + length - 1) < offset + length;
 
         // An unreadable checksum file says nothing about the image.
         private void ReadPage(long offset)
@@ -169,6 +177,7 @@ public static class ChecksumScan
             }
         }
 
+        // An empty span stands for zeros.
         private void Compare(ReadOnlySpan<byte> bytes, long offset, int length, bool isRead)
         {
             ReadOnlySpan<uint> kept = MemoryMarshal.Cast<byte, uint>(_page);
@@ -186,7 +195,8 @@ public static class ChecksumScan
                 {
                     _unknown++;
                 }
-                else if (isRead && BlockChecksum.Matches(checksum, bytes.Slice(at, part)))
+                else if (isRead &&
+                    BlockChecksum.Matches(checksum, bytes.IsEmpty ? [] : bytes.Slice(at, part)))
                 {
                     _sound++;
                 }

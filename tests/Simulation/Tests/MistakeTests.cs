@@ -66,7 +66,6 @@ public sealed class MistakeTests : IDisposable
     [Theory]
     [InlineData(nameof(Mistake.HoleOfSourceTrusted))]
     [InlineData(nameof(Mistake.HoleNotSynced))]
-    [InlineData(nameof(Mistake.HoleNotCommitted))]
     [InlineData(nameof(Mistake.ScrubTrustsOneHole))]
     public void AMistakeAboutHolesIsSeen(string mistake) =>
         Assert.NotEqual(0ul, _search.Find(Enum.Parse<Mistake>(mistake), 5 * Seeds, first: 1_000_001).Seed);

@@ -52,6 +52,21 @@ public sealed partial class ScheduleTests
             "the region has the version of the write");
     }
 
+    // Of five replicas, only 0 and 2 get the discard to stable media.
+    private static void ADiscardOnTooFewDisksNeedsIntents(ClusterHistory history)
+    {
+        int[] slow = [1, 3, 4];
+        history.Serve(0);
+        history.LeaveOut(2);
+        Array.ForEach(slow, place => history.SlowSync(place, 9000));
+        history.Discard(One, 1);
+        history.Done();
+        history.Until(() => history[0].Machine!.Durable == history.Volume!.Acknowledged);
+        history.Heal(2);
+        history.Until(() => history.Volume!.Replicas.Counting.Has(2));
+        Array.ForEach(slow, place => history.SlowSync(place, 1));
+    }
+
     private static void AScrubFindsDataInAHole(ClusterHistory history)
     {
         history.Serve(0);

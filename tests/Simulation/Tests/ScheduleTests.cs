@@ -102,6 +102,10 @@ public sealed partial class ScheduleTests : IDisposable
         new("rule 26", StaleDataUnderAHoleIsRemoved),
         new("rule 26", AWriteMeetsAnOfferedHole),
         new("rule 26", AScrubFindsDataInAHole),
+        new("rule 26", ADiscardOnTooFewDisksNeedsIntents)
+        {
+            World = s_usual with { Replicas = 5, WriteQuorum = 3, Nodes = 5 },
+        },
         new("rule 20", AResentWriteCountsAsInFlight)
         {
             World = s_usual with { WriteQuorum = 3, RewriteStreak = 0 },
@@ -313,6 +317,7 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(ACopyIsSyncedBeforeItCounts), nameof(Mistake.RegionLeavesBeforeSync))]
     [InlineData(nameof(StaleDataUnderAHoleIsRemoved), nameof(Mistake.HoleOfSourceTrusted))]
     [InlineData(nameof(AWriteMeetsAnOfferedHole), nameof(Mistake.HoleHidesWrite))]
+    [InlineData(nameof(ADiscardOnTooFewDisksNeedsIntents), nameof(Mistake.HoleNotCommitted))]
     [InlineData(nameof(AScrubFindsDataInAHole), nameof(Mistake.ScrubTrustsOneHole))]
     [InlineData(nameof(AVoidedReplicasAcksAreWithdrawn), nameof(Mistake.FormerAnswersCount))]
     [InlineData(nameof(AResentWriteIsNotAppliedTwice), nameof(Mistake.AppliedTwice))]
