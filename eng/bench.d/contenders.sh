@@ -6,7 +6,7 @@
 # written in full, past the page cache; three servers at loopback addresses.
 #   qublk     three daemons, a volume of three replicas, two of which must have a write; TLS between them;
 #             reached by vhost-user
-#   nbd       another such volume, reached by NBD on a unix socket
+#   nbd       such a volume, reached by NBD on a unix socket
 #   other     the same with the program $OTHER, if that is given
 #   ceph      an RBD image on three OSDs with BlueStore, which all must have a write; no encryption, no cache
 #             in the client; reached by librbd within fio
@@ -28,7 +28,7 @@
 
 rounds=${ROUNDS:-3} seconds=${SECONDS_EACH:-4} directory=${DIRECTORY:-/var/tmp}
 size_mib=${SIZE_MIB:-512}
-contenders=(qublk nbd ceph plain)
+read -r -a contenders <<<"${CONTENDERS:-qublk nbd ceph plain}"
 qublk=$(realpath "${QUBLK_BINARY:-artifacts/qublk/qublk}")
 export QUBLK_NO_NETNS=1
 nodes=3
@@ -111,18 +111,25 @@ reach_by_vhost_user() {
 
 is_healthy() { node 1 volume show "$1" --json | grep -q '"health": "healthy"'; }
 
-# new_volume CONTENDER nbd|vhost-user OPTION...: creates a volume, and attaches it to the first node.
-new_volume() {
+takes_part() { [[ " ${contenders[*]} " == *" $1 "* ]]; }
+
+# attach CONTENDER nbd|vhost-user VOLUME: to the first node.
+attach() {
     local name=$1 i
-    node 1 volume create "$name" --replicas 3 --quorum 2 "${@:3}"
-    node 1 volume attach "$name" "--$2" "$run/$name"
-    within 60 "volume $name is healthy" is_healthy "$name"
+    node 1 volume attach "$3" "--$2" "$run/$name"
+    within 60 "volume $3 is healthy" is_healthy "$3"
     if [[ $2 == nbd ]]; then
-        reach_by_nbd "$name" "$(cluster_uri 1 "$name")"
+        reach_by_nbd "$name" "$(cluster_uri 1 "$3")"
     else
         reach_by_vhost_user "$name" "$run/$name"
     fi
     pids[$name]=$(for ((i = 1; i <= nodes; i++)); do cluster_pid "$i"; done | xargs)
+} >>"$run/log" 2>&1
+
+# new_volume CONTENDER nbd|vhost-user OPTION...
+new_volume() {
+    node 1 volume create "$1" --replicas 3 --quorum 2 "${@:3}"
+    attach "$1" "$2" "$1"
 } >>"$run/log" 2>&1
 
 full_volume() { new_volume "$@" --size "${size_mib}M" && fill "$1"; }
@@ -178,7 +185,7 @@ osd_class_dir = $libraries/rados-classes
 mon_data = $files/ceph/mon
 mon_data_avail_crit = 0
 osd_data = $files/ceph/\$id
-bluestore_block_size = $(((2 * size_mib + 2048) << 20))
+bluestore_block_size = $(((size_mib * 9 / 8 + 2560) << 20))
 osd_crush_chooseleaf_type = 0
 osd_op_queue = wpq
 osd_pool_default_pg_autoscale_mode = off
@@ -223,6 +230,6 @@ start_contenders() {
     qsd_command "$QSD" qemu-storage-daemon
     "${command[@]}" --version | head -n 1
     start_daemons
-    start_ceph
-    start_plain
+    if takes_part ceph; then start_ceph; fi
+    if takes_part plain; then start_plain; fi
 }

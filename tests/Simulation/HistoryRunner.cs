@@ -24,6 +24,8 @@ internal sealed class HistoryRunner
     private ulong _next;
     private long _done;
     private long _secondLosses;
+    private long _sparingJoins;
+    private long _startsAfterOutage;
     private long _snapshots;
     private long _holesSkipped;
     private long _backlogs;
@@ -95,6 +97,8 @@ internal sealed class HistoryRunner
             _done++;
             _fingerprint += history.Fingerprint;
             _secondLosses += history.HasSecondLoss ? 1 : 0;
+            _sparingJoins += history.SparingJoins;
+            _startsAfterOutage += history.StartsAfterOutage;
             _snapshots += history.Snapshots;
             _holesSkipped += history.HolesSkipped;
             _backlogs += history.Backlogs > 0 ? 1 : 0;
@@ -150,6 +154,8 @@ internal sealed class HistoryRunner
         Console.WriteLine(
             $"{_done} histories from seed {_first}, {_secondLosses} with a second loss, " +
             $"{_backlogs} with a backlog that was caught up, " +
+            $"{_sparingJoins} joins that spared hot regions, " +
+            $"{_startsAfterOutage} followers of a voided leader, " +
             $"{_excluding} with an exclusion, {_snapshots} snapshots, {_imagesRefused} lost images, " +
             $"{_holesSkipped} holes that no resync copied, " +
             $"{_ringsCutOff} crashes during a move to a longer ring, " +

@@ -18,7 +18,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
     [
         Mistake.HoleOfSourceTrusted, Mistake.HoleNotSynced, Mistake.HoleNotCommitted, Mistake.HoleHidesWrite,
         Mistake.ScrubTrustsOneHole,
-        Mistake.FollowerForgets,
+        Mistake.FollowerForgets, Mistake.FollowerStaysVoided,
         Mistake.BacklogSentAtOnce, Mistake.BacklogOvertaken, Mistake.BacklogOutlivesSession,
         Mistake.FormerAnswersCount, Mistake.AppliedTwice, Mistake.AppliedClaimedAfterPowerLoss,
         Mistake.VoidForgotten, Mistake.NotVoided, Mistake.VoidedClaimsCount, Mistake.NoGap,

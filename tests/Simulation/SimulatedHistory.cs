@@ -37,6 +37,12 @@ internal readonly record struct SimulatedHistory(
     /// <inheritdoc cref="ClusterWorld.HolesSkipped"/>
     public int HolesSkipped { get; init; }
 
+    /// <inheritdoc cref="ReplicaWatch.SparingJoins"/>
+    public int SparingJoins { get; init; }
+
+    /// <inheritdoc cref="ReplicaWatch.StartsAfterOutage"/>
+    public int StartsAfterOutage { get; init; }
+
     /// <summary>Runs the history of a seed.</summary>
     /// <param name="pools">Memory; may be used by one history at a time.</param>
     /// <exception cref="Judge.HistoryException">A guarantee was violated.</exception>

@@ -171,6 +171,12 @@ internal sealed partial record SimulationOptions
     /// <summary>Rewritten regions in a row after which few are compared; 0: few ever are.</summary>
     public int RewriteStreak { get; init; } = 4;
 
+    /// <summary>Regions that a replica marks at once for a scattered writer.</summary>
+    public int AreaRegions { get; init; } = 1;
+
+    /// <summary>Ticks for which a busy replica keeps intents that it could clear.</summary>
+    public int KeptPeriods { get; init; }
+
     /// <summary>Whether any fault happens to nodes.</summary>
     public bool HasFaults => Array.Exists(_weights, weight => weight > 0);
 
@@ -259,6 +265,8 @@ internal sealed partial record SimulationOptions
             WindowOperations = 16 << random.Below(5),
             WindowBytes = 256L << 10 << random.Below(6),
             RewriteStreak = seed % 7 is 1 or 4 ? 0 : 4,
+            AreaRegions = seed % 5 < 2 ? 4 : 1,
+            KeptPeriods = (int)(seed % 3 * (seed % 97)),
             IsMemoryScarce = seed % 8 is 1 or 6,
             HasChecksums = hasChecksums,
             ChecksumPages = checksums.Between(4, 8),

@@ -25,8 +25,8 @@ internal static class ServeCommand
         ]),
         new("Performance",
         [
-            "--window", "--backlog", "--pacing", "--polling", "--batching", "--fast-records", "--direct",
-            "--loops", "--processor",
+            "--window", "--backlog", "--hot-set", "--pacing", "--polling", "--batching", "--fast-records",
+            "--direct", "--loops", "--processor",
         ]),
     ];
 
@@ -52,6 +52,8 @@ internal static class ServeCommand
         Setting("backlog", "Memory for writes that paused replicas still need, or off (default: 512M)"),
         Setting("pacing", "Whether bulk writes, resyncs, and copies and reads of snapshots yield to other " +
             "requests on this node: on (default) or off"),
+        Setting("hot-set", "How much of each replica can be written without a record first, and is " +
+            "compared after a power loss (default: 16G)"),
         Setting("polling", "Whether a busy I/O thread polls for a moment before it sleeps, which trades " +
             "idle processor time for latency: on (default) or off"),
         Setting("batching", "Whether replicas that the quorum does not need may get short writes in " +

@@ -57,6 +57,9 @@ internal sealed record NodeSettings
     /// <summary>Bytes for writes that paused replicas still need, for all volumes together.</summary>
     public long BacklogBytes { get; init; }
 
+    /// <summary>The most bytes of one replica that have write intents.</summary>
+    public long HotSetBytes { get; init; } = DefaultHotSetBytes;
+
     /// <summary>Whether image I/O bypasses the page cache.</summary>
     public required DirectMode Direct { get; init; }
 
@@ -142,6 +145,8 @@ internal sealed record NodeSettings
             WindowBytes = Parse(configuration, "window", 32L << 20, TryWindow,
                 $"a size of {Sizes.Format(MinWindowBytes)} to {Sizes.Format(MaxWindowBytes)}"),
             BacklogBytes = Parse(configuration, "backlog", 512L << 20, TryBacklog, "8M to 64G, or off"),
+            HotSetBytes = Parse(configuration, Spelled(configuration, "hot-set"), DefaultHotSetBytes,
+                TryHotSet, $"a size of {Sizes.Format(MinHotSetBytes)} to {Sizes.Format(MaxHotSetBytes)}"),
             Direct = Parse(configuration, "direct", DirectMode.Auto, TryEnum, "auto, on or off"),
             Pacing = Parse(configuration, "pacing", OnOff.On, TryEnum, "on or off"),
             Batching = Parse(configuration, "batching", OnOff.On, TryEnum, "on or off"),
@@ -236,6 +241,9 @@ internal sealed record NodeSettings
 
     private const int WebPort = NodePorts.Default + 3;
     private const int MostLoops = 64;
+    private const long MinHotSetBytes = 64L << 20;
+    private const long DefaultHotSetBytes = 16L << 30;
+    private const long MaxHotSetBytes = 256L << 30;
     private const long MinWindowBytes = 8L << 20;
     private const long MaxWindowBytes = 1L << 30;
 
@@ -244,7 +252,7 @@ internal sealed record NodeSettings
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
             "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills", "pacing",
             "web", "notify", "notify-severity", "telemetry", "polling", "remote", "snapshot-room", "batching",
-            "fast-records", "status-timeout", "rebuild-slots", "backlog",
+            "fast-records", "status-timeout", "rebuild-slots", "backlog", "hot-set",
         ];
 
     private delegate bool Parser<T>(string text, out T value);
@@ -354,6 +362,9 @@ internal sealed record NodeSettings
         return text.Equals("off", StringComparison.OrdinalIgnoreCase) ||
             (Sizes.TryParse(text, out bytes) && bytes is >= MinWindowBytes and <= 64L << 30);
     }
+
+    private static bool TryHotSet(string text, out long bytes) =>
+        Sizes.TryParse(text, out bytes) && bytes is >= MinHotSetBytes and <= MaxHotSetBytes;
 
     private static bool TryEnum<T>(string text, out T value) where T : struct, Enum =>
         Enum.TryParse(text, ignoreCase: true, out value) && text.Trim().All(char.IsAsciiLetter);

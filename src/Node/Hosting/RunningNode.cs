@@ -14,6 +14,7 @@ using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
 using Ublk.Node.Volumes.Devices;
 using Ublk.Replication.Runtime;
+using Ublk.Replication.Store;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Sessions;
 
@@ -366,6 +367,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
                     Tls = credentials.Tls with { IsBetweenNodes = settings.FastRecords == OnOff.On },
                     LiveDirectory = new VolumeRunDirectory(settings.Run).LiveDirectory,
                     Direct = settings.Direct,
+                    Intents = new() { MaxHotGrains = MetadataState.GrainsOf(settings.HotSetBytes) },
                     Contention = disks.First.Contention,
                     Processor = settings.Processor,
                     Polls = settings.Polling == OnOff.On,

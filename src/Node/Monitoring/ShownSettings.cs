@@ -28,6 +28,7 @@ internal static class ShownSettings
         ["pacing"] = ValueWords.Of(settings.Pacing),
         ["polling"] = ValueWords.Of(settings.Polling),
         ["batching"] = ValueWords.Of(settings.Batching),
+        ["hot-set"] = Sizes.Format(settings.HotSetBytes),
         ["fast-records"] = ValueWords.Of(settings.FastRecords),
         ["direct"] = ValueWords.Of(settings.Direct),
         ["loops"] = $"{settings.Loops}",

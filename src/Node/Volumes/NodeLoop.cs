@@ -78,6 +78,7 @@ internal sealed class NodeLoop
                     Nonce = options.Nonce,
                     LiveDirectory = options.LiveDirectory,
                     Direct = options.Direct,
+                    Intents = options.Intents,
                     Contention = options.Contention,
                 });
                 return new NodeLoop(thread, transport, replicas, options, time);

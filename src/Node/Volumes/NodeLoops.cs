@@ -3,6 +3,7 @@ using System.Net;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Common;
 using Ublk.Replication.Pacing;
+using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Security;
@@ -34,6 +35,9 @@ internal sealed record NodeLoopOptions
 
     /// <summary>Whether image I/O bypasses the page cache.</summary>
     public DirectMode Direct { get; init; }
+
+    /// <summary>Bounds of the intents of each replica.</summary>
+    public IntentPolicyOptions Intents { get; init; } = new();
 
     /// <summary>Paces the volumes that have no replica on this node.</summary>
     public Contention Contention { get; init; } = new();

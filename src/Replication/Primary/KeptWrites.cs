@@ -1,3 +1,4 @@
+using Ublk.Replication.State;
 using Ublk.Replication.Store;
 
 namespace Ublk.Replication.Primary;
@@ -16,8 +17,10 @@ internal readonly record struct KeptWrites(HistoryPoint Through, bool HasAllOfTh
     /// <summary>What a recovery keeps that follows a plan.</summary>
     /// <param name="claims">All claims, also of replicas that the plan leaves for a resync.</param>
     /// <param name="uncertain">The regions that are uncertain by all of them.</param>
+    /// <param name="outage">See <see cref="LedStart.Outage"/>.</param>
     public static KeptWrites Of(
-        PrimaryOptions options, ReplicaClaim?[] claims, GrainMap uncertain, ReconcilePlan plan)
+        PrimaryOptions options, ReplicaClaim?[] claims, GrainMap uncertain, ReconcilePlan plan,
+        ReplicaMask outage)
     {
         if (options.Configuration.HasRecoveryQuorum(ClaimRules.SoundOf(claims)))
         {
@@ -31,6 +34,13 @@ internal readonly record struct KeptWrites(HistoryPoint Through, bool HasAllOfTh
         {
             HistoryPoint best = claims[plan.SourceOf(region)]!.ClaimOf(region);
             through = ClaimRules.Compare(best, through) < 0 ? best : through;
+        }
+
+        // No flush will wait for what only some of these have.
+        foreach (int place in outage)
+        {
+            var durable = new HistoryPoint(claims[place]!.LastHistory.Epoch, claims[place]!.Durable);
+            through = ClaimRules.Compare(durable, through) < 0 ? durable : through;
         }
 
         // The local replica is in every quorum while it is in the stream, and leaving that raises the view.

@@ -31,6 +31,9 @@ internal sealed class LedStart
     /// <summary>The leader's place.</summary>
     public int Leader { get; }
 
+    /// <summary>The replicas that power losses have voided, if one of them leads (rule 27).</summary>
+    public ReplicaMask Outage { get; private init; }
+
     /// <summary>Regions that the leader gets before the epoch starts.</summary>
     public GrainMap Lacks { get; }
 
@@ -72,7 +75,7 @@ internal sealed class LedStart
 
     /// <summary>
     /// Uncertain regions in which the leader may hold data that is not durable on W replicas. W replicas must
-    /// have them before C passes the start.
+    /// have them before C passes the start. After an outage only flushed writes are owed, and W have those.
     /// </summary>
     public IEnumerable<int> Touched
     {
@@ -82,7 +85,8 @@ internal sealed class LedStart
             {
                 for (int region = first; region < first + count; region++)
                 {
-                    bool isTouched = Lacks.Contains(region) || _claim.Uncommitted.Contains(region) ||
+                    bool isTouched = Lacks.Contains(region) ||
+                        Outage.IsEmpty && _claim.Uncommitted.Contains(region) ||
                         _claim.IsMissing(region);
                     if (isTouched)
                     {
@@ -97,19 +101,20 @@ internal sealed class LedStart
     /// <param name="claims">The claims that the plan is based on.</param>
     /// <param name="history">The history that the volume goes on from.</param>
     /// <param name="targets">The replicas that are to start the epoch.</param>
+    /// <param name="outage">Voided replicas that may lead, because none is sound.</param>
     /// <returns>The start; null if no replica can lead, or none would follow.</returns>
     public static LedStart? TryPlan(
-        ReconcilePlan plan, ReplicaClaim?[] claims, Lineage history, ReplicaMask targets)
+        ReconcilePlan plan, ReplicaClaim?[] claims, Lineage history, ReplicaMask targets, ReplicaMask outage)
     {
         LedStart? best = null;
-        foreach (int place in targets.Count > 1 && plan.Failed.IsEmpty ? targets : default)
+        foreach (int place in targets.Count > 1 && plan.Failed.IsEmpty ? targets : outage)
         {
-            if (claims[place] is { IsVoid: false, TellsUncommitted: true } claim)
+            if (claims[place] is { TellsUncommitted: true } claim && (!claim.IsVoid || outage.Has(place)))
             {
                 GrainMap lacks = plan.LacksOf(place);
                 bool hasParted = claim.LastHistory.Epoch != history.Former;
                 best = best is null || lacks.Count < best.Lacks.Count
-                    ? new LedStart(plan, claim, hasParted, place, lacks) : best;
+                    ? new LedStart(plan, claim, hasParted, place, lacks) { Outage = outage } : best;
             }
         }
 
@@ -126,8 +131,10 @@ internal sealed class LedStart
 
     /// <summary>The missing regions that a follower starts with: all uncertain ones.</summary>
     /// <param name="position">The epoch's position, which the follower claims in reconciled regions.</param>
-    public MissingRun[] MissingAt(int place, Epoch epoch, Sequence position)
+    public MissingRun[] MissingAt(int place, ReplicaClaim claim, Epoch epoch, Sequence position)
     {
+        // Its own claim tells a voided follower that it is sound again.
+        HistoryPoint accepted = Outage.Has(place) ? new(claim.LastHistory.Epoch, claim.Applied) : default;
         var runs = new List<MissingRun>();
         foreach ((int first, int count) in _plan.Uncertain.EachRun())
         {
@@ -141,7 +148,7 @@ internal sealed class LedStart
 
                 runs.Add(isReconciled
                     ? new MissingRun(from, to - from, epoch, position)
-                    : new MissingRun(from, to - from, default, default));
+                    : new MissingRun(from, to - from, new(accepted.Epoch), new(accepted.Sequence)));
             }
         }
 

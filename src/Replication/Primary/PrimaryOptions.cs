@@ -114,6 +114,12 @@ public sealed record PrimaryOptions
     /// </summary>
     public int RegionsBeforeServing { get; init; } = 8;
 
+    /// <summary>
+    /// The same after an outage has voided all replicas. With more, they are compared while the volume is
+    /// served, and a second outage in that time makes the next recovery wait for every replica.
+    /// </summary>
+    public int RegionsAfterOutage { get; init; } = 256;
+
     /// <summary>How the volume serves.</summary>
     public VolumeOptions Serving { get; init; } = new();
 }

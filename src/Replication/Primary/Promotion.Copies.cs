@@ -63,9 +63,9 @@ internal sealed partial class Promotion
     private void StartLagging(int place, LedStart led)
     {
         led.Joins[place] = new Join(JoinStage.Copying);
-        StreamMessages.SendMissing(
-            _effects, place, _options.Epoch, led.MissingAt(place, _options.Epoch, new Sequence(Position)));
         ReplicaClaim claim = _claims[place]!;
+        MissingRun[] missing = led.MissingAt(place, claim, _options.Epoch, new Sequence(Position));
+        StreamMessages.SendMissing(_effects, place, _options.Epoch, missing);
         ulong common = History!.CommonWith(claim.History, claim.Applied);
         _effects.Send(place, StartAt(Position, Math.Min(common, Position - 1)));
     }

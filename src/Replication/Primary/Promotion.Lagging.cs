@@ -1,5 +1,6 @@
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
+using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Primary;
 
@@ -33,6 +34,27 @@ internal sealed partial class Promotion
             _targets = _targets.Without(lagging);
             _lagging = _lagging.With(lagging);
         }
+    }
+
+    // The voided replicas that may lead (rule 27). With checksums little is hot, and all of it must be read.
+    private ReplicaMask LeadersAfterOutage()
+    {
+        if (_plan!.Uncertain.Count <= _options.RegionsAfterOutage || _options.Serving.ChecksLocalReads ||
+            !_plan.Failed.IsEmpty || !ClaimRules.SoundOf(_claims).IsEmpty)
+        {
+            return default;
+        }
+
+        // Only a power loss voids a replica that misses nothing. If W have had one, only flushed writes are
+        // owed, and their claims tell the truth about those.
+        ReplicaMask leaders = default;
+        foreach (int place in _targets)
+        {
+            bool isOffered = _effects.FeaturesOf(place).HasFlag(SessionFeatures.Outage);
+            leaders = leaders.Set(place, isOffered && _claims[place]!.Missing.Count == 0);
+        }
+
+        return _options.Configuration.HasWriteQuorum(leaders) ? leaders : default;
     }
 
     // The versions needed here are available: if any two replicas differ in a page, all were asked for it.

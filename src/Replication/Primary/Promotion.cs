@@ -310,9 +310,9 @@ internal sealed partial class Promotion : IReplicaAnswers
         _plan!.Find(_pages);
         GrainMap uncertain = _plan.Uncertain;
         LeaveLagging();
-        Kept = KeptWrites.Of(_options, _claims, uncertain, _plan);
         bool isMuch = _plan.Uncertain.Count > _options.RegionsBeforeServing;
-        Led = isMuch ? LedStart.TryPlan(_plan, _claims, History!, _targets) : null;
+        Led = isMuch ? LedStart.TryPlan(_plan, _claims, History!, _targets, LeadersAfterOutage()) : null;
+        Kept = KeptWrites.Of(_options, _claims, uncertain, _plan, Led?.Outage ?? default);
         Copies.Begin();
         EndWhenCopied();
     }

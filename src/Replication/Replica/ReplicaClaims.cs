@@ -164,18 +164,16 @@ internal sealed class ReplicaClaims
         return history;
     }
 
-    // If the replica has lost nothing, its region versions describe its data. Otherwise every region that was
-    // hot is uncertain.
+    // If the replica has lost nothing, its region versions describe its data. Otherwise every region that
+    // needs its intents is uncertain.
     private List<IntentRun> Intents()
     {
         var unsure = new GrainMap(State.Intents.Grains);
         bool knowsAll = IsMemoryIntact && State.Condition == ReplicaCondition.Sound &&
             _context.VersionsTell;
-        for (int first = State.Intents.NextIn(0); !knowsAll && first < State.Intents.Grains;)
+        foreach ((_, int first, int count) in knowsAll ? [] : _context.RequiredIntents())
         {
-            int end = State.Intents.NextOut(first);
-            unsure.Add(first, end - first);
-            first = State.Intents.NextIn(end);
+            unsure.Add(first, count);
         }
 
         AddUnapplied(unsure);
@@ -209,18 +207,11 @@ internal sealed class ReplicaClaims
     private List<IntentRun> Uncommitted(ulong committed)
     {
         var runs = new List<IntentRun>();
-        foreach ((int first, int count) in State.Intents.EachRun())
+        foreach ((int region, int first, int count) in _context.RequiredIntents())
         {
-            for (int at = first; at < first + count;)
+            if (_context.Live.Version(region) > committed)
             {
-                int region = at / StoreFormat.GrainsPerRegion;
-                int end = Math.Min(first + count, (region + 1) * StoreFormat.GrainsPerRegion);
-                if (_context.Live.Version(region) > committed)
-                {
-                    runs.Add(new IntentRun(at, end - at));
-                }
-
-                at = end;
+                runs.Add(new IntentRun(first, count));
             }
         }
 

@@ -124,6 +124,28 @@ internal sealed class ReplicaContext
     /// <summary>Holes that are about to become whole in the same way.</summary>
     public RegionRuns LeavingHoles { get; set; } = RegionRuns.None;
 
+    /// <summary>
+    /// The intents that the I-rule requires, region by region. The others could have been cleared, so they
+    /// put nothing in doubt (docs/internals/replication.md, rule 27).
+    /// </summary>
+    public IEnumerable<(int Region, int First, int Count)> RequiredIntents()
+    {
+        foreach ((int first, int count) in State.Intents.EachRun())
+        {
+            for (int at = first; at < first + count;)
+            {
+                int region = at / StoreFormat.GrainsPerRegion;
+                int end = Math.Min(first + count, (region + 1) * StoreFormat.GrainsPerRegion);
+                if (!VersionsTell || Live.Version(region) > Live.Clearable)
+                {
+                    yield return (region, at, end - at);
+                }
+
+                at = end;
+            }
+        }
+    }
+
     /// <summary>Whether a region is missing, and no pending record makes it whole.</summary>
     public bool StaysMissing(int region) =>
         State.Missing.Contains(region) && !Leaving.Contains(region) && !LeavingHoles.Contains(region);

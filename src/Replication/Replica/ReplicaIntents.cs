@@ -55,6 +55,9 @@ internal sealed class ReplicaIntents
     /// <summary>The volume has grown.</summary>
     public void Grow() => _policy.Grow();
 
+    /// <summary>Lets intents age.</summary>
+    public void OnTick() => _policy.OnTick(_context.Now);
+
     /// <summary>Clears what may be cleared (the I-rule).</summary>
     /// <param name="committed">C.</param>
     /// <param name="isIdle">Whether to clear recently written regions too.</param>
@@ -62,6 +65,7 @@ internal sealed class ReplicaIntents
     public void Clear(ulong committed, bool isIdle, int budget)
     {
         ulong bound = Math.Min(_context.Durable, committed);
+        _context.Live.Clearable = Math.Max(_context.Live.Clearable, bound);
         while (_policy.TryFindClearable(bound, isIdle, ref budget, out IntentClearing clearing))
         {
             var version = new RegionVersionRunEntry((uint)clearing.Region, 1, clearing.Version);

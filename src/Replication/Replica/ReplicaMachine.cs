@@ -243,9 +243,11 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
                 _flushes.Want();
             }
 
-            _intents.Clear(_promises.Committed, isIdle, budget: 64);
+            // The larger budget fills five records, and cools 16 GiB in 32 ticks.
+            _intents.Clear(_promises.Committed, isIdle, budget: isIdle && _context.Log.IsIdle ? 512 : 64);
         }
 
+        _intents.OnTick();
         _writes.TryForRoom();
         _image.OnTick();
         Settle();

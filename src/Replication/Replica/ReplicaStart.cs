@@ -143,12 +143,12 @@ internal sealed class ReplicaStart
         }
 
         bool isWhole = IsReconciled || missing.Count == 0 && State.Missing.Count == 0;
-        if (isWhole && State.Condition != ReplicaCondition.Sound)
+        bool isVoid = isForgetting || ForgetsWhatMayBeNeeded(missing, old);
+        if (isWhole && State.Condition != ReplicaCondition.Sound || !isVoid && IsLossAccepted(old))
         {
             _context.Log.AddToBatch(new ConditionEntry(ReplicaCondition.Sound, 0));
         }
 
-        bool isVoid = isForgetting || ForgetsWhatMayBeNeeded(missing, old);
         if (isVoid && (State.Condition & ReplicaCondition.Voided) == ReplicaCondition.Sound)
         {
             _context.Log.AddToBatch(
@@ -187,6 +187,11 @@ internal sealed class ReplicaStart
 
     // The image's durable content: everything up to A of the previous history.
     private HistoryPoint OldClaim() => new(State.History.Last.Epoch, _progress.Applied);
+
+    // The writer repeats this replica's claim if the volume goes on without what the outage took (rule 27).
+    private bool IsLossAccepted(HistoryPoint old) =>
+        State.Condition == ReplicaCondition.Voided && old.Epoch > 0 && old.Epoch < _start.Epoch.Value &&
+        _missing.Exists(run => new HistoryPoint(run.OldEpoch.Value, run.OldSequence.Value) == old);
 
     // The old claim ends at the first gap. An operation beyond the gap may have been acknowledged because
     // this replica applied it. Until it is durable on W others, no recovery may treat the claim as complete.
@@ -256,8 +261,8 @@ internal sealed class ReplicaStart
         }
     }
 
-    // The regions that the primary lists, plus every region with an intent. Regions that are already missing
-    // keep their older claim.
+    // The regions that the primary lists, plus every region that needs its intents. Regions that are already
+    // missing keep their older claim.
     private MissingMap NewlyMissing(HistoryPoint old)
     {
         var newly = new MissingMap(State.Missing.Regions);
@@ -272,12 +277,9 @@ internal sealed class ReplicaStart
             isMissing.Add((int)run.FirstRegion, (int)run.Count);
         }
 
-        for (int grain = State.Intents.NextIn(0); grain < State.Intents.Grains;)
+        foreach ((int region, _, _) in _context.RequiredIntents())
         {
-            int region = grain / StoreFormat.GrainsPerRegion;
             isMissing.Add(region, 1);
-            grain = State.Intents.NextIn(
-                Math.Min((region + 1) * StoreFormat.GrainsPerRegion, State.Intents.Grains));
         }
 
         for (int first = isMissing.NextIn(0); first < isMissing.Grains; first = isMissing.NextIn(first))

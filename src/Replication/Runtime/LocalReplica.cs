@@ -11,7 +11,10 @@ namespace Ublk.Replication.Runtime;
 /// <summary>How a process opens its replicas.</summary>
 /// <param name="Direct">Whether images bypass the page cache.</param>
 /// <param name="LiveDirectory">The directory for live pages, on a memory filesystem.</param>
-internal readonly record struct LocalReplicaSettings(DirectMode Direct, string LiveDirectory, Writer Self);
+internal readonly record struct LocalReplicaSettings(DirectMode Direct, string LiveDirectory, Writer Self)
+{
+    public IntentPolicyOptions Intents { get; init; } = new();
+}
 
 /// <summary>The owner of local replicas. Called within their turn.</summary>
 internal interface IReplicaOwner
@@ -47,10 +50,6 @@ internal sealed class LocalReplica : IReplicaHome
 {
     private const long FirstPauseNs = 50_000_000;
     private const int MaxDoublings = 8; // 12.8 seconds.
-
-    // After a process crash all hot data is read and compared, or its checksums would be unknown: 1 GiB per
-    // replica takes half a second.
-    private static readonly IntentPolicyOptions s_intentsWithChecksums = new() { MaxHotGrains = 16 * 1024 };
 
     private readonly LocalReplicaSettings _settings;
     private readonly Loop _loop;
@@ -182,7 +181,7 @@ internal sealed class LocalReplica : IReplicaHome
                 Volume = files.Identity.Volume,
                 BlockBytes = files.Opened.Superblock.LogicalBlockBytes,
                 FormerGrantsAreVoid = IsDead(files.Opened.State.Promise.Writer),
-                Intents = files.Checksums is null ? new IntentPolicyOptions() : s_intentsWithChecksums,
+                Intents = files.Checksums is null ? _settings.Intents : _settings.Intents.ForChecksums(),
             }, _loop, _memory, _turn, this);
             files.Watch.Start(() => _loop.Post(OnFileLost));
         }

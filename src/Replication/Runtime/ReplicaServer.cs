@@ -1,5 +1,6 @@
 using Microsoft.AspNetCore.Connections;
 using Ublk.Replication.Pacing;
+using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
@@ -24,6 +25,9 @@ public sealed record ReplicaServerOptions
 
     /// <summary>Shared with the volumes of this node, whose commits incoming writes may delay.</summary>
     public Contention Contention { get; init; } = new();
+
+    /// <summary>Bounds of the intents of each replica.</summary>
+    public IntentPolicyOptions Intents { get; init; } = new();
 
     /// <summary>Buffer bytes per replica for incoming writes; at least one maximum payload.</summary>
     public long IncomingBytes { get; init; } = 16L << 20;
@@ -79,7 +83,10 @@ public sealed class ReplicaServer : ISessionHost
     public ServedReplica Add(string image, Contention? contention = null)
     {
         var settings = new LocalReplicaSettings(
-            _options.Direct, _options.LiveDirectory, new Writer(_options.Session.Node, _options.Nonce));
+            _options.Direct, _options.LiveDirectory, new Writer(_options.Session.Node, _options.Nonce))
+        {
+            Intents = _options.Intents,
+        };
         var replica = new ServedReplica(image, settings, _loop, _options.IncomingBytes, _ticks)
         {
             Contention = contention ?? Contention,

@@ -11,6 +11,28 @@ public sealed record IntentPolicyOptions
 
     /// <summary>Longest mark for a sequential writer, in regions of 1 MiB: one append for 16 MiB.</summary>
     public int MaxAheadRegions { get; init; } = 16;
+
+    /// <summary>The regions of an area, which is marked at once for a scattered writer.</summary>
+    public int AreaRegions { get; init; } = 128;
+
+    /// <summary>
+    /// A writer is scattered once it has needed this many marks that were not sequential. An eighth of them
+    /// is forgotten in each period, so that occasional writes mark no area.
+    /// </summary>
+    public int ScatteredMarks { get; init; } = 32;
+
+    /// <summary>The unit in which intents age, in nanoseconds.</summary>
+    public long PeriodNs { get; init; } = 1_000_000_000;
+
+    /// <summary>A region of a busy volume stays hot for once to twice this long after a write.</summary>
+    public int KeptPeriods { get; init; } = 30;
+
+    /// <summary>
+    /// Keeps as little hot as possible. After a process crash all hot data is read and compared, or its
+    /// checksums would be unknown: 1 GiB per replica takes half a second.
+    /// </summary>
+    public IntentPolicyOptions ForChecksums() =>
+        this with { MaxHotGrains = Math.Min(MaxHotGrains, 16 * 1024), AreaRegions = 1, KeptPeriods = 0 };
 }
 
 /// <summary>What a write has to do about intents before it may be issued.</summary>
@@ -40,8 +62,8 @@ public readonly record struct IntentClearing(int Region, int First, int Count, u
 
 /// <summary>
 /// Decides when intents are marked and cleared. Every in-place write first needs durable intents for its
-/// grains. Whole regions are marked, several for a sequential writer, so that this costs one append per cold
-/// area and not per write. Clearing is lazy, least recently written region first. It works by region, because
+/// grains. Whole regions are marked, and several for a sequential or scattered writer, so that few writes
+/// wait for an append. Clearing is lazy, least recently written region first. It works by region, because
 /// region versions show what was applied: <b>a grain leaves I only when every operation applied in it is ≤
 /// own D and ≤ C.</b> Operations stamp the version of their regions when they are issued, so one in flight
 /// keeps its region marked.
@@ -64,6 +86,9 @@ public sealed class IntentPolicy
     private readonly Stream[] _streams = new Stream[Streams];
     private int _nextStream;
     private ulong _lastTicket;
+    private int _scattered;
+    private int _period;
+    private long _periodEnds = long.MinValue;
 
     /// <summary>Begins with the intents that the ring has.</summary>
     /// <param name="versionOf">The live version of a region.</param>
@@ -89,10 +114,12 @@ public sealed class IntentPolicy
     public int HotRegions => _hot.Count;
 
     /// <summary>Whether so many grains are hot that a flush and clearing are due.</summary>
-    public bool IsCrowded => _marked.Count > _options.MaxHotGrains / 4 * 3;
+    public bool IsCrowded => _marked.Count > CrowdedGrains;
 
     /// <summary>What the policy has decided so far.</summary>
     public IntentCounters Counters { get; } = new();
+
+    private int CrowdedGrains => _options.MaxHotGrains / 4 * 3;
 
     /// <summary>What a write needs before it may be issued.</summary>
     /// <param name="offsetBytes">Start of the write, inside the volume.</param>
@@ -105,8 +132,7 @@ public sealed class IntentPolicy
     {
         int first = (int)(offsetBytes / StoreFormat.GrainBytes);
         int count = (int)((offsetBytes + lengthBytes - 1) / StoreFormat.GrainBytes) - first + 1;
-        int cold = _marked.NextOut(first);
-        if (cold >= first + count)
+        if (_marked.ContainsAll(first, count))
         {
             bool isDurable = _fresh.Count == 0 || !_fresh.ContainsAny(first, count);
             Counters.Hits += isDurable ? 1 : 0;
@@ -115,7 +141,7 @@ public sealed class IntentPolicy
                 : new IntentNeed(IntentStep.Wait, _lastTicket, 0, 0);
         }
 
-        IntentNeed need = MarkFrom(cold, first + count, isForced);
+        IntentNeed need = MarkFrom(_marked.NextOut(first), first + count, isForced);
         Counters.Refusals += need.Step == IntentStep.Full ? 1 : 0;
         return need;
     }
@@ -158,6 +184,18 @@ public sealed class IntentPolicy
         _fresh.Remove(mark.First, mark.Count);
     }
 
+    /// <summary>Lets intents age.</summary>
+    public void OnTick(long now)
+    {
+        if (now >= _periodEnds)
+        {
+            _periodEnds = now + _options.PeriodNs;
+            _period++;
+            _scattered = Math.Max(0, _scattered - _options.ScatteredMarks / 8);
+            _hot.TrimIfEmpty();
+        }
+    }
+
     /// <summary>Finds a region whose intents may be cleared.</summary>
     /// <param name="bound">The lower of D and C, of this history.</param>
     /// <param name="isIdle">Whether to include recently written regions; for an idle volume.</param>
@@ -172,18 +210,23 @@ public sealed class IntentPolicy
     {
         for (int left = _hot.Count; left > 0 && budget > 0; left--)
         {
+            if (!isIdle && _period - _hot[0].Period < _options.KeptPeriods)
+            {
+                break;
+            }
+
             budget--;
             HotRegion hot = _hot.TakeFirst();
             ulong version = _versionOf(hot.Region);
             (int first, int count) = _marked.OfRegion(hot.Region);
             bool isCold = isIdle || version == hot.Version;
-            if (version <= bound && isCold && !_fresh.ContainsAny(first, count))
+            if (version <= bound && isCold && !IsBeingMarked(first, count))
             {
                 clearing = new IntentClearing(hot.Region, first, count, version);
                 return true;
             }
 
-            _hot.Add(new HotRegion(hot.Region, version));
+            _hot.Add(new HotRegion(hot.Region, _period, version));
         }
 
         clearing = default;
@@ -198,7 +241,8 @@ public sealed class IntentPolicy
     }
 
     /// <summary>The log did not take a clearing.</summary>
-    public void Kept(IntentClearing clearing) => _hot.Add(new HotRegion(clearing.Region, clearing.Version));
+    public void Kept(IntentClearing clearing) =>
+        _hot.Add(new HotRegion(clearing.Region, _period, clearing.Version));
 
     /// <summary>The volume has grown.</summary>
     public void Grow()
@@ -207,13 +251,37 @@ public sealed class IntentPolicy
         _fresh.Grow(_state.Intents.Grains);
     }
 
-    // Marks whole regions, starting at the cold one. Near the limit, marks only the needed grains.
+    // A mark may span regions that are hot already. If one of them were cleared and marked anew meanwhile,
+    // the first mark would pass for the second.
+    private bool IsBeingMarked(int first, int count)
+    {
+        for (int i = 0; i < _pending.Count; i++)
+        {
+            if (_pending[i].First < first + count && first < _pending[i].First + _pending[i].Count)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    // Marks whole regions, starting at the cold one; or the whole area, if a scattered writer has returned to
+    // it. Near the limit, marks only the needed grains.
     private IntentNeed MarkFrom(int cold, int end, bool isForced)
     {
         const int PerRegion = StoreFormat.GrainsPerRegion;
         int ahead = AheadOf(cold);
         int first = cold / PerRegion * PerRegion;
         int last = Math.Max((end + PerRegion - 1) / PerRegion, first / PerRegion + ahead) * PerRegion;
+        int area = _options.AreaRegions * PerRegion, areaFirst = cold / area * area;
+        if (ahead == 1 && _scattered >= _options.ScatteredMarks && _marked.Count + area <= CrowdedGrains &&
+            _marked.ContainsAny(areaFirst, area))
+        {
+            first = areaFirst;
+            last = Math.Max(last, areaFirst + area);
+        }
+
         last = Math.Min(last, _marked.Grains);
         if (_marked.Count + (last - first) > _options.MaxHotGrains)
         {
@@ -254,6 +322,7 @@ public sealed class IntentPolicy
             }
         }
 
+        _scattered = Math.Min(_scattered + 1, 2 * _options.ScatteredMarks);
         _streams[_nextStream] = new Stream(mark.First + mark.Count, Math.Max(1, regions));
         _nextStream = (_nextStream + 1) % _streams.Length;
     }
@@ -267,12 +336,12 @@ public sealed class IntentPolicy
             (int start, int grains) = _marked.OfRegion(region);
             if (!_marked.ContainsAny(start, grains))
             {
-                _hot.Add(new HotRegion(region, _versionOf(region)));
+                _hot.Add(new HotRegion(region, _period, _versionOf(region)));
             }
         }
     }
 
-    private readonly record struct HotRegion(int Region, ulong Version);
+    private readonly record struct HotRegion(int Region, int Period, ulong Version);
 
     private readonly record struct PendingMark(ulong Ticket, int First, int Count);
 
@@ -308,10 +377,22 @@ public sealed class IntentCounters
 /// <param name="capacity">Capacity to begin with.</param>
 internal sealed class Line<T>(int capacity) where T : struct
 {
+    private readonly int _capacity = capacity;
     private T[] _items = new T[capacity];
     private int _head;
 
     public int Count { get; private set; }
+
+    public T this[int index] => _items[(_head + index) % _items.Length];
+
+    public void TrimIfEmpty()
+    {
+        if (Count == 0 && _items.Length > _capacity)
+        {
+            _items = new T[_capacity];
+            _head = 0;
+        }
+    }
 
     public void Add(in T item)
     {
@@ -320,7 +401,7 @@ internal sealed class Line<T>(int capacity) where T : struct
             var larger = new T[2 * _items.Length];
             for (int i = 0; i < Count; i++)
             {
-                larger[i] = _items[(_head + i) % _items.Length];
+                larger[i] = this[i];
             }
 
             _items = larger;

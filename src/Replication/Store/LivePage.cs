@@ -49,6 +49,7 @@ public readonly record struct LiveOperation(
 ///     72  8  number of the last durable record of the ring
 ///     80  8  condition (1 voided, 2 failed), a mirror of the ring's
 ///     88  8  progress area in use, 0 or 1
+///     96  8  highest sequence known to be durable here and on W replicas; 0 from programs up to 0.3
 ///   4096     progress area 0
 /// 204800     progress area 1
 /// 405504 8n  version of each region
@@ -102,6 +103,16 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
     {
         get => (ReplicaCondition)_memory.Load(LivePageLayout.ConditionAt);
         set => _memory.Store(LivePageLayout.ConditionAt, (ulong)value);
+    }
+
+    /// <summary>
+    /// The highest bound under which the I-rule has allowed clearing. A hot region whose version is not above
+    /// it has its intents only to spare later writes a mark.
+    /// </summary>
+    public ulong Clearable
+    {
+        get => _memory.Load(LivePageLayout.ClearableAt);
+        set => _memory.Store(LivePageLayout.ClearableAt, value);
     }
 
     /// <summary>A, and the epoch of its history.</summary>
@@ -170,6 +181,7 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
         _memory.Store(LivePageLayout.RegionsAt, (ulong)state.Versions.Regions);
         LastRecord = lastRecord;
         Condition = state.Condition;
+        Clearable = 0;
         BeginHistory(applied);
         int hot = -1;
         for (int region = 0; region < state.Versions.Regions; region++)
@@ -325,6 +337,7 @@ public static class LivePageLayout
     internal const long LastRecordAt = 72;
     internal const long ConditionAt = 80;
     internal const long AreaAt = 88;
+    internal const long ClearableAt = 96;
     internal const long FirstAreaAt = 4096;
     internal const long SecondAreaAt = FirstAreaAt + AreaBytes;
     internal const long VersionsAt = SecondAreaAt + AreaBytes;

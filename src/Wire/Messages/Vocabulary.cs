@@ -143,8 +143,10 @@ public enum SessionFeatures : ulong
     Congestion = 4,
     /// <summary>The replica understands <see cref="HolesRequest"/>.</summary>
     Holes = 8,
+    /// <summary>A voided replica becomes sound if its list of missing regions repeats its claim.</summary>
+    Outage = 16,
     /// <summary>All features that this program supports.</summary>
-    All = Uncommitted | Sync | Congestion | Holes,
+    All = Uncommitted | Sync | Congestion | Holes | Outage,
 }
 
 /// <summary>The content of a copy chunk.</summary>

@@ -258,6 +258,12 @@ internal enum Mistake
     StartWithoutSync,
     /// <summary>Regions with intents are not marked missing on a joining replica. Breaks rule 2.</summary>
     JoinWithoutIntents,
+    /// <summary>A hot region whose version is known counts as cold, even above D. Breaks rule 27.</summary>
+    UnsyncedIntentsSpared,
+    /// <summary>A voided leader's follower misses only its own hot regions. Breaks rule 27.</summary>
+    OutageNotCompared,
+    /// <summary>A voided leader's follower stays voided. Breaks rule 27.</summary>
+    FollowerStaysVoided,
     /// <summary>
     /// What a joining replica misses is computed from its A, not from the common point. Breaks rule 2.
     /// </summary>

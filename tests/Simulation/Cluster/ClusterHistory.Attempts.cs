@@ -25,6 +25,7 @@ internal sealed partial class ClusterHistory
             AnswerLimitNs = (_isScripted ? 10_000 : 100 + (int)(epoch * 997 % 9_900)) *
                 LatencyModel.Millisecond,
             RegionsBeforeServing = _isScripted ? RegionsBeforeServing : (int)(epoch % 3),
+            RegionsAfterOutage = _isScripted ? RegionsAfterOutage : (int)(epoch % 4),
             CopyIntervalNs = CopyIntervalOf(epoch),
             RewriteStreak = _options.RewriteStreak,
             Serving = new VolumeOptions

@@ -48,6 +48,9 @@ internal sealed partial class ClusterHistory
     /// </summary>
     public int RegionsBeforeServing { get; set; } = 8;
 
+    /// <summary>With more uncertain regions than this, a voided replica may lead.</summary>
+    public int RegionsAfterOutage { get; set; } = int.MaxValue;
+
     /// <summary>Time between two background copies, for writers that attach the volume.</summary>
     public int CopyIntervalMs { get; set; }
 

@@ -93,6 +93,8 @@ internal sealed partial class ClusterHistory
                 history._hosts.Sum(host => host.Ring.MovesCutOff), history._world.Backlogs)
             {
                 HolesSkipped = history._world.HolesSkipped,
+                SparingJoins = history._hosts.Sum(host => host.Watch.SparingJoins),
+                StartsAfterOutage = history._hosts.Sum(host => host.Watch.StartsAfterOutage),
             };
         }
         catch (Exception failure)

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Ublk.Replication.State;
+using Ublk.Replication.Store;
 using Ublk.Tests.Simulation.Judge;
 using Ublk.Tests.Simulation.Network;
 using Ublk.Tests.Simulation.World;
@@ -80,6 +81,16 @@ internal sealed class ClusterWorld
     public VolumeId Volume { get; } = new(7);
 
     public int MaxHotGrains { get; init; }
+
+    /// <summary>How replicas mark and clear intents, scaled to these small volumes.</summary>
+    public IntentPolicyOptions Intents => new()
+    {
+        MaxHotGrains = MaxHotGrains,
+        AreaRegions = Options.AreaRegions,
+        ScatteredMarks = 1,
+        PeriodNs = TickNs,
+        KeptPeriods = Options.KeptPeriods,
+    };
 
     public long TickNs { get; }
 

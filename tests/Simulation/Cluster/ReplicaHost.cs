@@ -78,7 +78,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
             MaxImageOperations = MaxImageOperations,
             MaxCopies = world.MaxHotGrains < 4096 ? 2 : 64, // Some of them always have to wait.
             DrainLimitNs = 10 * LatencyModel.Second,
-            Intents = new IntentPolicyOptions { MaxHotGrains = world.MaxHotGrains },
+            Intents = world.Intents,
         };
         if (world.Options.HasChecksums)
         {

@@ -37,6 +37,13 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
     private ulong _epoch;
     private ulong _intents;
     private ulong _missing;
+    private bool _isVoided;
+
+    /// <summary>Joins that made some regions missing, but not all hot ones (rule 27).</summary>
+    public int SparingJoins { get; private set; }
+
+    /// <summary>Starts that made it sound although it misses regions (rule 27).</summary>
+    public int StartsAfterOutage { get; private set; }
 
     /// <summary>Whether the start of an epoch ever was durable here.</summary>
     public bool HasStarted(ulong epoch) => _started.Contains(epoch);
@@ -186,7 +193,14 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
         }
 
         ulong intents = _intents, missing = _missing;
+        bool wasVoided = _isVoided;
         Remember();
+        if ((_missing & ~missing) != 0 && state.Condition == ReplicaCondition.Sound)
+        {
+            SparingJoins += (intents & _intents & ~_missing) != 0 ? 1 : 0;
+            StartsAfterOutage += wasVoided ? 1 : 0;
+        }
+
         for (int region = 0; region < state.Versions.Regions; region++)
         {
             ulong bit = 1ul << region;
@@ -246,6 +260,7 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
         _ = _started.Add(_epoch);
         _ = _durable.TryGetValue(_durablePoint.Epoch, out ulong known);
         _durable[_durablePoint.Epoch] = Math.Max(known, _durablePoint.Sequence);
+        _isVoided = state.Condition.HasFlag(ReplicaCondition.Voided);
         _intents = 0;
         _missing = 0;
         for (int region = 0; region < state.Versions.Regions; region++)

@@ -23,6 +23,8 @@ public sealed class MistakeTests : IDisposable
     [InlineData(nameof(Mistake.CopyIntentsNotDurable))]
     [InlineData(nameof(Mistake.IntentsClearedWithoutCommit))]
     [InlineData(nameof(Mistake.IntentsClearedWithoutSync))]
+    [InlineData(nameof(Mistake.UnsyncedIntentsSpared))]
+    [InlineData(nameof(Mistake.OutageNotCompared))]
     [InlineData(nameof(Mistake.VersionNotStamped))]
     [InlineData(nameof(Mistake.RangesNotOrdered))]
     [InlineData(nameof(Mistake.PromiseAnsweredBeforeDurable))]

@@ -24,6 +24,7 @@ public sealed partial class ScheduleTests : IDisposable
 
     private static readonly SimulationOptions s_smallWindow = s_usual with { WindowOperations = 16 };
     private static readonly SimulationOptions s_large = s_usual with { VolumeBytes = LargeRegions << 20 };
+    private static readonly SimulationOptions s_staysHot = s_usual with { KeptPeriods = 10_000 };
     private static readonly SimulationOptions s_spareHost = s_usual with { Nodes = 4 };
     private static readonly SimulationOptions s_impatient = s_usual with { RequestLimitMs = 500 };
     private static readonly SimulationOptions s_smallBlocks = s_usual with { BlockBytes = 512 };
@@ -153,6 +154,9 @@ public sealed partial class ScheduleTests : IDisposable
         new("section 7", ClaimsRecoverARegionMissingEverywhere),
         new("section 6", AFlushNeedsWhatTheLeaderHas),
         new("section 6", AGhostKeepsItsIntent),
+        new("rule 27", AJoinSparesWhatCouldBeCold) { World = s_staysHot },
+        new("rule 27", AnOutageIsComparedWhileServed) { World = s_staysHot },
+        new("rule 27", FollowersOutliveAVoidedLeader) { World = s_staysHot },
         new("section 6", ADroppedWriteLeavesNoVersion),
         new("section 7", ALateReplicaWithNoSourceForcesANewEpoch),
         new("section 7", ACopyWaitsForThePiecesOfAFailedOne)
@@ -265,6 +269,7 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(AMissingRegionCountsForNoQuorum), nameof(Mistake.StaleAnswerCounts))]
     [InlineData(nameof(WritesAppliedBeforeAJoinDoNotCount), nameof(Mistake.AnswersBeforeStartCount))]
     [InlineData(nameof(AReconciledRegionGetsANewVersion), nameof(Mistake.ReconciledNotStamped))]
+    [InlineData(nameof(FollowersOutliveAVoidedLeader), nameof(Mistake.FollowerStaysVoided))]
     [InlineData(nameof(GhostsAreOverwritten), nameof(Mistake.JoinWithoutIntents))]
     [InlineData(nameof(AWriteAppliedOutOfOrderIsNotLost), nameof(Mistake.OutOfOrderNotLaidOver))]
     [InlineData(nameof(AnEpochHasOneWriter), nameof(Mistake.EpochPromisedTwice))]

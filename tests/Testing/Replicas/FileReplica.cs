@@ -55,7 +55,7 @@ public sealed class FileReplica : IReplicaEffects, IDisposable
             BlockBytes = BlockBytes,
             MaxOperations = MaxOperations,
             FormerGrantsAreVoid = true,
-            Intents = new IntentPolicyOptions { MaxHotGrains = 64, MaxAheadRegions = 2 },
+            Intents = new IntentPolicyOptions { MaxHotGrains = 64, MaxAheadRegions = 2, KeptPeriods = 0 },
         };
         _live = ReplicaLiveFile.Open(files.Path, Opened.State.Versions.Regions);
         IoBuffer record = _record.Slice(0, MetadataRecord.Bytes);

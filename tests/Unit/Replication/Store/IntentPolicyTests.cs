@@ -7,6 +7,7 @@ namespace Ublk.Tests.Unit.Replication.Store;
 public sealed class IntentPolicyTests
 {
     private const long MiB = 1 << 20;
+    private const long SecondNs = 1_000_000_000;
     private const int Grain = StoreFormat.GrainBytes;
 
     private readonly MetadataState _state = new(1L << 30);
@@ -113,16 +114,61 @@ public sealed class IntentPolicyTests
     }
 
     [Fact]
-    public void ARewrittenRegionKeepsItsIntentForAnotherRound()
+    public void ABusyVolumeKeepsIntentsUntilARegionHasRested()
     {
         IntentPolicy policy = Policy();
         Mark(policy, 0, 4096);
         Mark(policy, 10 * MiB, 4096);
-        _versions[0] = 5;
-        Assert.Equal([10], Clear(policy, 100, isIdle: false).Select(clearing => clearing.Region));
-        _versions[0] = 6;
-        Assert.Empty(Clear(policy, 100, isIdle: false));
-        Assert.Equal([0], Clear(policy, 100, isIdle: false).Select(clearing => clearing.Region));
+        var cleared = new List<(int Region, int Second)>();
+        for (int second = 1; second <= 100; second++)
+        {
+            _versions[0] = (ulong)Math.Min(second, 40);
+            policy.OnTick(second * SecondNs);
+            cleared.AddRange(Clear(policy, 100, isIdle: false).Select(clearing => (clearing.Region, second)));
+        }
+
+        Assert.Equal([(10, 30), (0, 90)], cleared);
+    }
+
+    // Two minutes of random writes over 8 GiB.
+    [Theory]
+    [InlineData(300, 0.02, 8192)]
+    [InlineData(2000, 0.001, 8192)]
+    [InlineData(3, 1.0, 120)]
+    public void TheHotSetFollowsTheWorkload(int perSecond, double marksPerWrite, int maxHotRegions)
+    {
+        ulong[] versions = new ulong[100 << 10];
+        var policy = new IntentPolicy(new MetadataState(100L << 30), region => versions[region],
+            new IntentPolicyOptions { MaxHotGrains = 256 << 10 });
+        var random = new Random(1);
+        ulong sequence = 0;
+        for (int second = 0; second < 120; second++)
+        {
+            for (int write = 0; write < perSecond; write++)
+            {
+                int region = random.Next(8192);
+                versions[region] = ++sequence;
+                if (policy.Prepare(region * MiB, 4096).Step == IntentStep.Mark)
+                {
+                    Mark(policy, region * MiB, 4096);
+                }
+            }
+
+            Assert.InRange(policy.HotRegions, 1, maxHotRegions + 16);
+            policy.OnTick(second * SecondNs);
+            _ = Clear(policy, sequence, isIdle: false);
+        }
+
+        Assert.InRange(policy.Counters.Marks, 1, marksPerWrite * sequence);
+    }
+
+    [Fact]
+    public void NothingIsClearedUnderAMarkThatSpansIt()
+    {
+        IntentPolicy policy = Policy();
+        Mark(policy, 11 * MiB, 4096);
+        policy.Confirm(policy.Prepare(10 * MiB, 3 * MiB));
+        Assert.Empty(Clear(policy, 100));
     }
 
     [Fact]
