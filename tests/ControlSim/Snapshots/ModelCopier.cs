@@ -61,6 +61,7 @@ internal sealed class ModelCopier(Daemon daemon) : ICopyMaker
             Block?[] right =
                 image.IsSound ? [] : await ReadOthersAsync(image.Kept!.Key, image.Replica.Name.Replica);
             image.Blocks = [.. image.Blocks.Select((block, at) => image.IsSoundAt(at) ? block : right[at])];
+            Store.Watch(image.Disk);
         }
         catch (CommandException)
         {
