@@ -211,6 +211,12 @@ internal sealed partial class Admissions
                     join.Unreadable[copy.Region] = place;
                 }
 
+                // An earlier session may have made it whole. It takes no pieces then, but compares as equal.
+                if (place == target && status == AnswerStatus.NotCurrent)
+                {
+                    join.Backlog!.New.Remove(copy.Region, 1);
+                }
+
                 join.Backlog!.Return(copy.Region, isLater: status == AnswerStatus.Busy);
             }
             else

@@ -67,6 +67,30 @@ public sealed partial class ScheduleTests
         Array.ForEach(slow, place => history.SlowSync(place, 1));
     }
 
+    private static void AHoleBecomesWholeBetweenSessions(ClusterHistory history) =>
+        ResetWhileRecording(history, () => history.Discard(One, 1));
+
+    private static void ANewRegionBecomesWholeBetweenSessions(ClusterHistory history) =>
+        ResetWhileRecording(history, () => history.Write(One));
+
+    // The new replica 3 records D, and then that the region is whole. Its session ends during the latter.
+    private static void ResetWhileRecording(ClusterHistory history, Action change)
+    {
+        history.CopyIntervalMs = 3000;
+        history.Serve(0);
+        change();
+        history.Done();
+        history.Rest();
+        history.Exchange(2, node: 3);
+        history.Until(() => history[3].Machine!.State.Missing.Count > 0);
+        history.SlowRing(3, 500);
+        history.Until(() => history[3].Machine!.Durable > 0);
+        history.Pass(100);
+        history.SlowRing(3, 1);
+        history.Reset(0, 3);
+        history.Until(() => !history.IsExchanging);
+    }
+
     private static void AScrubFindsDataInAHole(ClusterHistory history)
     {
         history.Serve(0);

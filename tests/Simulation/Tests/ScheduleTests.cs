@@ -103,6 +103,8 @@ public sealed partial class ScheduleTests : IDisposable
         new("rule 26", StaleDataUnderAHoleIsRemoved),
         new("rule 26", AWriteMeetsAnOfferedHole),
         new("rule 26", AScrubFindsDataInAHole),
+        new("rule 26", AHoleBecomesWholeBetweenSessions) { World = s_spareHost },
+        new("section 7", ANewRegionBecomesWholeBetweenSessions) { World = s_spareHost },
         new("rule 26", ADiscardOnTooFewDisksNeedsIntents)
         {
             World = s_usual with { Replicas = 5, WriteQuorum = 3, Nodes = 5 },
