@@ -47,17 +47,23 @@ internal sealed partial class PrimaryHost
         {
             CheckInFlight(place, Unsafe.As<T, Write>(ref Unsafe.AsRef(in message)).Sequence.Value);
         }
-        else if (typeof(T) == typeof(DigestsRequest) && _sessions[place]!.IsOpen)
+        else if (_sessions[place]!.IsOpen && _flights[place].Sent is > 0 and ulong sent &&
+            PositionOf(message) > sent)
         {
-            ulong position = Unsafe.As<T, DigestsRequest>(ref Unsafe.AsRef(in message)).Position.Value;
-            if (_flights[place].Sent != 0 && position > _flights[place].Sent)
-            {
-                throw new HistoryException($"replica {place} is compared at {position} before it is sent");
-            }
+            throw new HistoryException($"{T.Kind} for replica {place} overtakes operation {sent + 1}");
         }
 
         return false;
     }
+
+    private static ulong PositionOf<T>(T message) where T : struct, IMessage<T>, allows ref struct =>
+        T.Kind switch
+        {
+            MessageKind.DigestsRequest => Unsafe.As<T, DigestsRequest>(ref message).Position.Value,
+            MessageKind.Flush => Unsafe.As<T, Flush>(ref message).Through.Value,
+            MessageKind.Sync => Unsafe.As<T, Sync>(ref message).Through.Value,
+            _ => 0,
+        };
 
     private void CheckInFlight(int place, ulong sequence)
     {
