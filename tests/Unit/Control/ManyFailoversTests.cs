@@ -68,7 +68,7 @@ public sealed class ManyFailoversTests
             ],
         };
         Heartbeat brief = whole.WithoutHealthy(_world.State);
-        Assert.Equal(["v10", "v11", "v12"], brief.Volumes.Select(one => one.Volume));
+        Assert.Equal(["v10", "v11", "v12"], brief.Volumes.Select(one => one.Volume), StringComparer.Ordinal);
         Assert.False(brief.Of(_world.State.Volumes[0])!.IsServed);
         Assert.All(_world.State.Volumes.Skip(1), one => Assert.Equivalent(whole.Of(one), brief.Of(one)));
         Assert.Equal(2u, ((TakeOverAction)PlanAfter(brief).Actions[2]).Command.Node);
