@@ -71,8 +71,11 @@ internal static class NodeVerbs
     private static async Task DrainAsync(Step step)
     {
         uint node = step.Node.Id;
-        await step.AchieveAsync(
-            NodeApi.DrainNode.For(step.Node.Name), new(), state => IsEmpty(state, one => one.Node == node));
+
+        // A node that another operator has uncordoned meanwhile may get new replicas.
+        await step.AchieveAsync(NodeApi.DrainNode.For(step.Node.Name), new(), state => IsEmpty(
+            state, one => one.Node == node &&
+                (state.Node(node)?.Standing == NodeStanding.Draining || WasThere(step, one))));
 
         // The model of the log always has three voters.
         if (step.Cluster.Hosts.Count(host => host is { IsMember: true, IsLost: false }) > 4 ||
@@ -109,9 +112,13 @@ internal static class NodeVerbs
         string node = step.State.Node(disk.Host.Id)?.Name ?? disk.Host.Name;
         await step.AchieveAsync(
             DiskApi.DrainDisk.For(node, disk.Name), new(),
-            state => IsEmpty(state, one => one.IsOn(disk.Host.Id, disk.Name)));
+            state => IsEmpty(state, one => one.IsOn(disk.Host.Id, disk.Name) &&
+                (state.Node(one.Node)?.Disk(disk.Name) is { IsDraining: true } || WasThere(step, one))));
         _ = await step.CallAsync(DiskApi.RemoveDisk.For(node, disk.Name));
     }
+
+    private static bool WasThere(Step step, ReplicaRecord replica) =>
+        !IsEmpty(step.States.First(), one => one.Incarnation == replica.Incarnation);
 
     private static bool IsEmpty(ClusterState state, Func<ReplicaRecord, bool> isThere) =>
         !state.Volumes.Any(

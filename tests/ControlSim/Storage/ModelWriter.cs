@@ -274,8 +274,10 @@ internal sealed class ModelWriter(ModelAttachment attachment, ulong epoch)
                 target.IsWhole = true;
                 _daemon.World.Trace?.Invoke($"  {target} of {Volume.Name} is in sync");
             }
-            else if (SourceOf(block) is { } source && target.Admits(block))
+            else if (target.Admits(block))
             {
+                // A block that is lost everywhere is copied as lost.
+                ModelReplica source = SourceOf(block) ?? Stream.First(one => one.IsWhole);
                 target.Put(block, source.Blocks[block]?.Copy(), _written[block]);
             }
         }

@@ -55,10 +55,10 @@ internal sealed class SpaceSurvey(SnapshotStore store, VolumeServices host)
     public static ReplicaSpace SpaceOf(
         ReplicaName replica, string disk, SnapshotQuota quota, KeptCopy[] copies, ClusterState state)
     {
-        // The source of a rollback is not dropped while that runs.
-        var sources = state.Volumes
-            .Where(volume => volume is { Restore.Problem: null, Filling: null })
-            .Select(volume => volume.Restore!.Source).ToHashSet();
+        // The source of a rollback is not dropped while that runs. Other work may outlast the rollback.
+        static bool RollsBack(VolumeRecord? volume) => volume is { Restore.Problem: null, Filling: null };
+        HashSet<SnapshotKey> sources = !RollsBack(state.VolumeWithId(replica.Volume)) ? []
+            : [.. state.Volumes.Where(RollsBack).Select(volume => volume.Restore!.Source)];
         bool mayDrop = quota.Users.ExceptBy(
             copies.Where(copy => sources.Contains(copy.Key)).Select(copy => copy.Files.Id), user => user.Id,
             StringComparer.Ordinal).Any(user => user.Use != SpaceUse.Cut);
