@@ -22,8 +22,8 @@ public sealed class StateChangesTests
         _world.Done(new RenameVolume("v10", _world.Version("v10"), "z"));
 
         ViewReply reply = Read(Sent(before));
-        Assert.Equal(
-            ["v90", "z"], reply.Changes!.Volumes!.Added.Values.Select(one => one.Name), StringComparer.Ordinal);
+        IEnumerable<string> sent = reply.Changes!.Volumes!.Added.Values.Select(one => one.Name);
+        Assert.Equal(["v90", "z"], sent, StringComparer.Ordinal);
         ClusterState after = reply.ToView(copy)!.State;
         Assert.Equal(JsonOf(_world.State.WithoutSecrets()), JsonOf(after));
         Assert.Same(copy.Nodes, after.Nodes);
