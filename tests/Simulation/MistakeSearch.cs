@@ -19,6 +19,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         Mistake.HoleOfSourceTrusted, Mistake.HoleNotSynced, Mistake.HoleNotCommitted, Mistake.HoleHidesWrite,
         Mistake.ScrubTrustsOneHole,
         Mistake.FollowerForgets, Mistake.FollowerStaysVoided,
+        Mistake.SecondOutageWaits, Mistake.RejoinedVoidCounts,
         Mistake.BacklogSentAtOnce, Mistake.BacklogOvertaken, Mistake.BacklogOutlivesSession,
         Mistake.FormerAnswersCount, Mistake.AppliedTwice, Mistake.AppliedClaimedAfterPowerLoss,
         Mistake.VoidForgotten, Mistake.NotVoided, Mistake.VoidedClaimsCount, Mistake.NoGap,

@@ -114,10 +114,16 @@ internal static class ClaimRules
         left.Epoch != right.Epoch
         ? left.Epoch.CompareTo(right.Epoch) : left.Sequence.CompareTo(right.Sequence);
 
-    // A replica with missing regions was out of sync before, and so in no quorum since. A replica that does
-    // not know the newest view was voided before the others continued without it.
+    // A replica with missing regions may have learned the newest view after its power loss. A replica that
+    // does not know that view was voided before the others continued without it.
     private static bool IsVoidedNow(ReplicaClaim claim, (ulong Epoch, ulong View) newest) =>
         (claim.Flags & ReplicaFlags.Voided) != ReplicaFlags.None && claim.VoidedIn == newest.Epoch &&
-        claim.LastHistory.Epoch == newest.Epoch && claim.Missing.Count == 0 &&
+        claim.LastHistory.Epoch == newest.Epoch && (claim.Missing.Count == 0 || WasFollowing(claim)) &&
         claim.View == newest.View;
+
+    // It has had no start since its power loss, so it knew its view before. What it misses, it has missed
+    // since it entered this epoch, and it still claims the flushed writes that it had there.
+    private static bool WasFollowing(ReplicaClaim claim) =>
+        !claim.HasFailed && !claim.Flags.HasFlag(ReplicaFlags.MemoryIntact) &&
+        claim.Missing.All(run => run.OldEpoch.Value > 0 && run.OldEpoch.Value < claim.LastHistory.Epoch);
 }

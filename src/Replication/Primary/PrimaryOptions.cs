@@ -116,7 +116,7 @@ public sealed record PrimaryOptions
 
     /// <summary>
     /// The same after an outage has voided all replicas. With more, they are compared while the volume is
-    /// served, and a second outage in that time makes the next recovery wait for every replica.
+    /// served, and a second outage in that time makes the host wait for the comparison.
     /// </summary>
     public int RegionsAfterOutage { get; init; } = 256;
 

@@ -264,6 +264,10 @@ internal enum Mistake
     OutageNotCompared,
     /// <summary>A voided leader's follower stays voided. Breaks rule 27.</summary>
     FollowerStaysVoided,
+    /// <summary>A follower that misses regions never shares an outage. Breaks rule 27.</summary>
+    SecondOutageWaits,
+    /// <summary>A follower that has rejoined after a power loss shares the next. Breaks rule 1.</summary>
+    RejoinedVoidCounts,
     /// <summary>
     /// What a joining replica misses is computed from its A, not from the common point. Breaks rule 2.
     /// </summary>

@@ -44,6 +44,56 @@ public sealed partial class ScheduleTests
         history.Restart(0);
     }
 
+    // 2 does not return from the first outage, and the second one interrupts the comparison.
+    private static void ASecondOutageNeedsNoMoreReplicas(ClusterHistory history)
+    {
+        ServeAfterOutage(history, [0, 1]);
+        history.WriteDone(One);
+        history.FlushDone();
+        ClusterHistory.Expect(history[1].Machine!.State.Missing.Count > 0, "1 is not compared yet");
+        Array.ForEach([0, 1], history.LosePower);
+        Array.ForEach([0, 1], history.Restart);
+        history.CopyIntervalMs = 0;
+        history.Attach(1);
+        history.Pass(5000);
+        ClusterHistory.Expect(history.IsServedBy(1), "the same two are enough");
+        Array.ForEach([One, Two, Three], history.ReadDone);
+        history.Restart(2);
+    }
+
+    // 2 loses power while it lags, returns, and learns the newest view. Later only 0 loses power.
+    private static void ARejoinedFollowerSharesNoOutage(ClusterHistory history)
+    {
+        history.Serve(1);
+        history.Until(() => history.Volume!.Replicas.Counting.Count == 3);
+        history.LeaveOut(2);
+        Array.ForEach([1, One, Two, Three], history.WriteDone);
+        history.CopyIntervalMs = 30_000;
+        history.Serve(0);
+        history.Heal(2);
+        history.Until(() => history[2].Machine!.State.Missing.Count == 3);
+        history.WriteDone(Three);
+        history.Pass(50);
+        history.LosePower(2);
+        history.Restart(2);
+        history.Until(() => history[2].Machine!.State.Missing.Count == 4);
+        history.Until(() => !history[2].Machine!.State.Missing.Contains(0));
+        history.SlowSync(0, 20_000);
+        history.WriteDone(Three);
+        history.Pass(50);
+        history.LosePower(0);
+        history.CutOff(1);
+        history.SlowSync(0, 1);
+        history.Restart(0);
+        history.CopyIntervalMs = 0;
+        history.Attach(0);
+        history.Pass(5000);
+        ClusterHistory.Expect(!history.IsServedBy(0), "this is not one outage of both");
+        history.Heal(1);
+        history.Until(() => history.IsServedBy(0));
+        history.ReadDone(Three);
+    }
+
     private static void ServeAfterOutage(ClusterHistory history, int[] returning)
     {
         WriteFourRegions(history);

@@ -159,6 +159,8 @@ public sealed partial class ScheduleTests : IDisposable
         new("rule 27", AJoinSparesWhatCouldBeCold) { World = s_staysHot },
         new("rule 27", AnOutageIsComparedWhileServed) { World = s_staysHot },
         new("rule 27", FollowersOutliveAVoidedLeader) { World = s_staysHot },
+        new("rule 27", ASecondOutageNeedsNoMoreReplicas) { World = s_staysHot },
+        new("rule 1", ARejoinedFollowerSharesNoOutage) { World = s_staysHot },
         new("section 6", ADroppedWriteLeavesNoVersion),
         new("section 7", ALateReplicaWithNoSourceForcesANewEpoch),
         new("section 7", ACopyWaitsForThePiecesOfAFailedOne)
@@ -272,6 +274,8 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(WritesAppliedBeforeAJoinDoNotCount), nameof(Mistake.AnswersBeforeStartCount))]
     [InlineData(nameof(AReconciledRegionGetsANewVersion), nameof(Mistake.ReconciledNotStamped))]
     [InlineData(nameof(FollowersOutliveAVoidedLeader), nameof(Mistake.FollowerStaysVoided))]
+    [InlineData(nameof(ASecondOutageNeedsNoMoreReplicas), nameof(Mistake.SecondOutageWaits))]
+    [InlineData(nameof(ARejoinedFollowerSharesNoOutage), nameof(Mistake.RejoinedVoidCounts))]
     [InlineData(nameof(GhostsAreOverwritten), nameof(Mistake.JoinWithoutIntents))]
     [InlineData(nameof(AWriteAppliedOutOfOrderIsNotLost), nameof(Mistake.OutOfOrderNotLaidOver))]
     [InlineData(nameof(AnEpochHasOneWriter), nameof(Mistake.EpochPromisedTwice))]
