@@ -5,30 +5,46 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Primary;
 
 /// <summary>
-/// Goes once through a replica's missing regions, ahead of the copies. It asks a source which of them are
+/// Goes through a replica's missing regions, ahead of the copies. It asks a source which of them are
 /// holes, and offers these to the replica (docs/internals/replication.md, rule 26).
 /// </summary>
 internal sealed class HoleSurvey(
     Epoch epoch, RequestIds ids, IPrimaryEffects effects, VolumeMachine volume, int target,
     CopyBacklog backlog)
 {
+    /// <summary>
+    /// After this many regions were read, the next ones are searched again. A search leaves out the discards
+    /// that are not durable yet, and mkfs or fstrim make many GiB of them in a second.
+    /// </summary>
+    public const int RepeatAfterRegions = 256;
+
     private (int Place, RequestId Id)? _asked;
     private RegionRuns _offered = RegionRuns.None;
     private int _next;
     private int _end;
+    private int _missingAtReply;
+    private bool _isRepeat;
 
     /// <summary>The region from which on background copies wait for the survey.</summary>
-    public int Frontier => _asked is null ? int.MaxValue : _next;
+    public int Frontier => _asked is null || _isRepeat ? int.MaxValue : _next;
 
-    /// <summary>Whether it waits for no reply, and has regions left.</summary>
-    public bool IsDue => _asked is null && backlog.Missing.NextIn(_next) < backlog.Missing.Grains;
+    /// <summary>Whether it waits for no reply, and has regions to ask about.</summary>
+    public bool IsDue => _asked is null && backlog.Missing.Count > 0 &&
+        (HasRegionsLeft || _missingAtReply - backlog.Missing.Count >= RepeatAfterRegions);
 
     /// <summary>Regions that have become whole without a copy.</summary>
     public int SkippedRegions { get; private set; }
 
+    private bool HasRegionsLeft => backlog.Missing.NextIn(_next) < backlog.Missing.Grains;
+
     /// <summary>Asks a source about the next regions; call it only if that is due.</summary>
     public void Ask(int source)
     {
+        if (!HasRegionsLeft)
+        {
+            (_next, _isRepeat) = (0, true);
+        }
+
         List<VersionRun> runs = [];
         int left = MessageLimits.MaxHoleRegions;
         for (int first = backlog.Missing.NextIn(_next);
@@ -55,6 +71,7 @@ internal sealed class HoleSurvey(
             return false;
         }
 
+        int skipped = SkippedRegions;
         _end = holes.CoveredUpTo(_end);
         if (place == target)
         {
@@ -65,7 +82,9 @@ internal sealed class HoleSurvey(
             return true;
         }
 
-        (_asked, _next) = (null, _end);
+        // A repeat goes on only while it finds holes, or a full volume would be searched all the time.
+        _next = _isRepeat && SkippedRegions == skipped ? backlog.Missing.Grains : _end;
+        (_asked, _missingAtReply) = (null, backlog.Missing.Count);
         return true;
     }
 

@@ -14,6 +14,7 @@ internal sealed class ScrubHoles(ScrubWorld world)
     private ReplicaMask _awaited;
     private RequestId _id;
     private int _end;
+    private int _comparedSinceAsked;
 
     /// <summary>The replicas that have the holes.</summary>
     public ReplicaMask Asked { get; private set; }
@@ -21,12 +22,15 @@ internal sealed class ScrubHoles(ScrubWorld world)
     /// <summary>How many regions from one on need no comparison; null until the replicas reply.</summary>
     public int? CountFrom(int region)
     {
-        if (_awaited.IsEmpty && (region >= _end || !Asked.HasAll(world.Volume.Replicas.Counting)))
+        bool isOutdated = region >= _end || _comparedSinceAsked >= HoleSurvey.RepeatAfterRegions;
+        if (_awaited.IsEmpty && (isOutdated || !Asked.HasAll(world.Volume.Replicas.Counting)))
         {
             Ask(region);
         }
 
-        return _awaited.IsEmpty ? _holes.EndOfRun(region) - region : null;
+        int? count = _awaited.IsEmpty ? _holes.EndOfRun(region) - region : null;
+        _comparedSinceAsked += count == 0 ? 1 : 0;
+        return count;
     }
 
     /// <summary>Handles a reply, if it was asked for here.</summary>
@@ -53,7 +57,7 @@ internal sealed class ScrubHoles(ScrubWorld world)
     {
         Asked = world.Volume.Replicas.Counting;
         _end = Math.Min(world.Regions, first + MessageLimits.MaxHoleRegions);
-        _holes = RegionRuns.None;
+        (_holes, _comparedSinceAsked) = (RegionRuns.None, 0);
         bool canTell = Asked.Count > 1 && world.Membership.Current.Members.Count > 1;
         foreach (int place in Asked)
         {

@@ -1,3 +1,4 @@
+using Ublk.Replication.Primary;
 using Ublk.Tests.Simulation.Cluster;
 
 namespace Ublk.Tests.Simulation.Tests;
@@ -5,6 +6,8 @@ namespace Ublk.Tests.Simulation.Tests;
 /// <content>Regions without data: rule 26.</content>
 public sealed partial class ScheduleTests
 {
+    private const int FreshRegions = HoleSurvey.RepeatAfterRegions + 40;
+
     private static void DiscardWithout(ClusterHistory history, int away, int block)
     {
         history.LeaveOut(away);
@@ -65,6 +68,29 @@ public sealed partial class ScheduleTests
         history.Heal(2);
         history.Until(() => history.Volume!.Replicas.Counting.Has(2));
         Array.ForEach(slow, place => history.SlowSync(place, 1));
+    }
+
+    // The discard comes after the first search.
+    private static void FreshHolesAreFoundLater(ClusterHistory history)
+    {
+        history.CopyIntervalMs = 20;
+        history.Serve(0);
+        history.LeaveOut(2);
+        for (int region = 0; region < FreshRegions; region++)
+        {
+            history.WriteDone(region * RegionBlocks);
+        }
+
+        history.RestOthers(2);
+        history.Heal(2);
+        history.Until(() => history[2].Machine!.State.Missing.Count is > 0 and < FreshRegions);
+        history.Discard((FreshRegions - 2) * RegionBlocks, 1);
+        history.Done();
+        history.FlushDone();
+        history.Until(() => history[2].Machine!.State.Missing.Count < 20);
+        ClusterHistory.Expect(
+            !history[2].Machine!.State.Missing.Contains(FreshRegions - 2), "the hole waits for no copy");
+        history.Until(() => history.Volume!.Replicas.Counting.Has(2));
     }
 
     private static void AHoleBecomesWholeBetweenSessions(ClusterHistory history) =>

@@ -103,6 +103,10 @@ public sealed partial class ScheduleTests : IDisposable
         new("rule 26", StaleDataUnderAHoleIsRemoved),
         new("rule 26", AWriteMeetsAnOfferedHole),
         new("rule 26", AScrubFindsDataInAHole),
+        new("section 7", FreshHolesAreFoundLater)
+        {
+            World = s_usual with { VolumeBytes = FreshRegions << 20 },
+        },
         new("rule 26", AHoleBecomesWholeBetweenSessions) { World = s_spareHost },
         new("section 7", ANewRegionBecomesWholeBetweenSessions) { World = s_spareHost },
         new("rule 26", ADiscardOnTooFewDisksNeedsIntents)
