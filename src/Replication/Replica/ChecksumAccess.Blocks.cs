@@ -23,7 +23,9 @@ internal sealed partial class ChecksumAccess
 
             long firstOfPage = (long)page * checksums.Length;
             long end = Math.Min(operation.EndBlock, firstOfPage + checksums.Length);
-            bool hasChanged = operation.Verb != ChecksumVerb.Read;
+
+            // The discards of mkfs leave the file unwritten, so that no search for holes has to read it.
+            bool hasChanged = operation.Verb is not (ChecksumVerb.Read or ChecksumVerb.Zero);
             for (long block = operation.At; block < end; block++)
             {
                 ref uint kept = ref checksums[(int)(block - firstOfPage)];

@@ -1,12 +1,13 @@
 using System.Runtime.InteropServices;
 using Ublk.Replication.Replica;
+using Ublk.Replication.Snapshots;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Runtime;
 
-/// <summary>Carries out <see cref="IReplicaEffects.FindHoles"/>. It blocks, so no loop may call it.</summary>
+/// <summary>Tells an image's holes from its lost data. It blocks, so no loop may call it.</summary>
 internal static class HoleSearch
 {
     private const int SumBytesPerRegion = StoreFormat.RegionBytes / BlockChecksum.BlockBytes * sizeof(uint);
@@ -25,6 +26,33 @@ internal static class HoleSearch
         // What a file lacks that was cut short would pass for holes.
         return files.Watch.LookAtPaths() is null ? holes : RegionRuns.None;
     }
+
+    /// <summary>The grains of an image's holes that have the stored checksums of data.</summary>
+    /// <param name="holes">Ascending; each begins with a grain.</param>
+    public static List<ByteRange> LostIn(FileHandle checksums, List<ByteRange> holes)
+    {
+        const int Grain = StoreFormat.GrainBytes, PerGrain = SumBytesPerRegion / StoreFormat.GrainsPerRegion;
+        long start = ChecksumFile.OffsetOf(0);
+        List<ByteRange> lost = [], stored = DataRanges.Stored(checksums, holes.Select(hole => new ByteRange(
+            start + hole.OffsetBytes / Grain * PerGrain, (hole.LengthBytes + Grain - 1) / Grain * PerGrain)));
+        byte[] sums = new byte[SumBytesAtOnce];
+        foreach ((long offset, long length) in DataRanges.Pieces(stored, sums.Length))
+        {
+            bool isRead = checksums.ReadAt(sums.AsSpan(0, (int)length), offset) == length;
+            for (int at = 0; at < length; at += PerGrain)
+            {
+                if (!isRead || NeedsData(sums.AsSpan(at, PerGrain)))
+                {
+                    ByteRange.Append(lost, new ByteRange((offset + at - start) / PerGrain * Grain, Grain));
+                }
+            }
+        }
+
+        return [.. DataRanges.Common(lost, holes)];
+    }
+
+    private static bool NeedsData(ReadOnlySpan<byte> sums) =>
+        MemoryMarshal.Cast<byte, uint>(sums).ContainsAnyExcept(0u, BlockChecksum.Unknown);
 
     private static RegionRuns HolesIn(FileHandle file, RegionRuns regions, long startBytes, long regionBytes)
     {
@@ -55,8 +83,7 @@ internal static class HoleSearch
             }
 
             return offset + SumBytesPerRegion <= end &&
-                !MemoryMarshal.Cast<byte, uint>(sums.AsSpan((int)(offset - start), SumBytesPerRegion))
-                    .ContainsAnyExcept(0u, BlockChecksum.Unknown);
+                !NeedsData(sums.AsSpan((int)(offset - start), SumBytesPerRegion));
         }
     }
 }

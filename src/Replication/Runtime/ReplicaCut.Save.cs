@@ -40,7 +40,10 @@ public sealed partial class ReplicaCut
         async Task<SaveMethod> WriteAsync(SnapshotWriter writer, bool hasSums)
         {
             bool isCloned = mayClone && await CloneAsync(writer, cancellationToken).ConfigureAwait(false);
-            IReadOnlyList<ByteRange> data = await DataAsync(cancellationToken).ConfigureAwait(false);
+
+            // Where nothing has changed, the predecessor's checksums tell of lost data.
+            IReadOnlyList<ByteRange> data =
+                await ListDataAsync(verified: hasSums ? changed : null).ConfigureAwait(false);
             if (isCloned)
             {
                 long cloned = SnapshotWriter.ClonedOf(SizeBytes);

@@ -69,13 +69,8 @@ public sealed partial class ReplicaCut : IFrozenImage
     }
 
     /// <inheritdoc/>
-    public async Task<IReadOnlyList<ByteRange>> DataAsync(CancellationToken cancellationToken)
-    {
-        // In this order: a grain that has become a hole was saved before.
-        List<ByteRange> stored =
-            await UseImageAsync(image => DataRanges.Stored(image, _table.Written())).ConfigureAwait(false);
-        return DataRanges.Union(stored, await OnLoopAsync(_driver.Overlay.Changed).ConfigureAwait(false));
-    }
+    public Task<IReadOnlyList<ByteRange>> DataAsync(CancellationToken cancellationToken) =>
+        ListDataAsync(verified: null);
 
     /// <inheritdoc/>
     public Task<IReadOnlyList<ByteRange>?> ChangedAsync(
@@ -133,6 +128,21 @@ public sealed partial class ReplicaCut : IFrozenImage
         {
             throw new SnapshotException($"cannot create the side file of a snapshot: {failure.Message}");
         }
+    }
+
+    // Nobody reads the holes, so one that should hold data is listed, and its reader learns of the damage.
+    // The holes are verified within some ranges, or for null everywhere.
+    private async Task<IReadOnlyList<ByteRange>> ListDataAsync(List<ByteRange>? verified)
+    {
+        // In this order: a grain that has become a hole was saved before.
+        List<ByteRange> data = await UseImageAsync(image =>
+        {
+            List<ByteRange> written = _table.Written(), stored = DataRanges.Stored(image, written);
+            List<ByteRange>? lost = _driver.Replica.Files.Checksums?.WhileOpen(
+                sums => HoleSearch.LostIn(sums, [.. DataRanges.Without(verified ?? written, stored)]));
+            return lost is null or [] ? stored : DataRanges.Union(stored, lost);
+        }).ConfigureAwait(false);
+        return DataRanges.Union(data, await OnLoopAsync(_driver.Overlay.Changed).ConfigureAwait(false));
     }
 
     private async Task DropAsync(string why)

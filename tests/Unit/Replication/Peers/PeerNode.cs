@@ -54,6 +54,7 @@ internal sealed class PeerNode
         {
             Identity = identity,
             Content = ImageContent.New,
+            Options = world.HasChecksums ? StoreOptions.Checksums : StoreOptions.None,
             SizeBytes = world.SizeBytes,
             LogicalBlockBytes = PeerVolume.BlockBytes,
         });

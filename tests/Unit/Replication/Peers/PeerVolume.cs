@@ -30,8 +30,10 @@ internal sealed class PeerVolume : IDisposable
     private ulong _lastOperation;
 
     public PeerVolume(
-        IReadOnlyList<IPeerNet> nets, bool hasLocal = true, bool hasTls = false, long sizeBytes = 16 << 20)
+        IReadOnlyList<IPeerNet> nets, bool hasLocal = true, bool hasTls = false, long sizeBytes = 16 << 20,
+        bool hasChecksums = false)
     {
+        HasChecksums = hasChecksums;
         Authority = hasTls ? new TestAuthority(TimeProvider.System) : null;
         SizeBytes = sizeBytes;
         Loop = new Loop(
@@ -62,6 +64,8 @@ internal sealed class PeerVolume : IDisposable
     public long SizeBytes { get; private set; }
 
     public bool HasLocal { get; }
+
+    public bool HasChecksums { get; }
 
     public List<PeerNode> Nodes { get; } = [];
 
@@ -147,6 +151,7 @@ internal sealed class PeerVolume : IDisposable
             Places = places,
             SizeBytes = SizeBytes,
             BlockBytes = BlockBytes,
+            HasChecksums = HasChecksums,
             NextEpoch = above => EpochsRefused-- > 0
                 ? Task.FromException<Epoch>(new IOException("no metadata"))
                 : Task.FromResult(new Epoch(LastEpoch = Math.Max(above.Value, LastEpoch) + 1)),

@@ -16,8 +16,9 @@ public sealed class ReplicaCutTests : IDisposable
     private static readonly BackgroundPace s_pace = new(new Contention(), TimeProvider.System);
 
     // The last grain is not whole.
-    private readonly PeerVolume _world =
-        new([new LoopbackNet(), new LoopbackNet()], sizeBytes: (16 << 20) + 3 * Block);
+    private const int SizeBytes = (16 << 20) + 3 * Block;
+
+    private PeerVolume _world = new([new LoopbackNet(), new LoopbackNet()], sizeBytes: SizeBytes);
 
     public ReplicaCutTests()
     {
@@ -133,6 +134,27 @@ public sealed class ReplicaCutTests : IDisposable
         }
 
         _ = Assert.Throws<SnapshotException>(() => Get(cut.DataAsync(Stop)));
+    }
+
+    [Fact]
+    public void DataThatTheFilesystemHasLostIsNotTakenForAHole()
+    {
+        _world.Dispose();
+        _world = new([new LoopbackNet(), new LoopbackNet()], sizeBytes: SizeBytes, hasChecksums: true);
+        _world.Attach();
+        _world.UntilInSync();
+        Write(100);
+        ReplicaCut cut = Cut();
+        _world.Until(() => Taker.Served.Replica.Driver!.Machine.Durable >= cut.Point.Sequence);
+        IReadOnlyList<ByteRange> data = Get(cut.DataAsync(Stop));
+        using (FileHandle image = FileHandle.Open(Taker.Image, FileAccess.ReadWrite))
+        {
+            Assert.Equal(0, image.Zero(data[^2].OffsetBytes, data[^2].LengthBytes));
+        }
+
+        Assert.Equal(data, Get(cut.DataAsync(Stop)));
+        Assert.Contains("corrupt", Assert.Throws<SnapshotException>(
+            () => Get(cut.SaveAsync(Saved, Versions, _ => true, s_pace, Stop))).Message);
     }
 
     [Fact]
