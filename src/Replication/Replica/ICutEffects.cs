@@ -1,3 +1,4 @@
+using Ublk.Replication.State;
 using Ublk.Uring;
 
 namespace Ublk.Replication.Replica;
@@ -17,6 +18,10 @@ internal interface ICutEffects
     /// <param name="buffer">Where the bytes go.</param>
     /// <param name="ended">Gets 0, or −errno.</param>
     void ReadSide(long offsetBytes, in IoBuffer buffer, Action<int> ended);
+
+    /// <summary>Searches the image like <see cref="IReplicaEffects.FindHoles"/>.</summary>
+    /// <param name="ended">Gets the regions that are holes.</param>
+    void FindHoles(RegionRuns regions, Action<RegionRuns> ended);
 
     /// <summary>The cut has a new <see cref="Cut.Stage"/>. Must not call the replica.</summary>
     void OnStageChanged();

@@ -34,6 +34,7 @@ internal sealed partial class Overlay
         }
 
         _saved = new GrainMap(EndGrainOf(table.SizeBytes));
+        (_searched, _holes) = (new(table.Versions.Regions), new(table.Versions.Regions));
     }
 
     /// <summary>The versions at the cut.</summary>

@@ -123,7 +123,9 @@ internal sealed class OverlayAccess(ReplicaContext context, ImageAccess inner) :
         bool isSaved = true;
         foreach (Overlay overlay in _overlays)
         {
-            isSaved &= overlay.TrySave(change.OffsetBytes, change.LengthBytes);
+            isSaved &= change.Verb is Verb.Punch or Verb.Zero
+                ? overlay.TrySaveData(change.OffsetBytes, change.LengthBytes)
+                : overlay.TrySave(change.OffsetBytes, change.LengthBytes);
         }
 
         if (!isSaved)

@@ -1,5 +1,6 @@
 using Ublk.Replication.Replica;
 using Ublk.Replication.Snapshots;
+using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -144,6 +145,9 @@ internal sealed class CutDriver : ICutEffects, IDisposable
         _inFlight++;
         _side.Read(buffer, offsetBytes, new Ending(this, ended));
     }
+
+    void ICutEffects.FindHoles(RegionRuns regions, Action<RegionRuns> ended) => _replica.WorkElsewhere(
+        () => HoleSearch.Run(_replica.Files, regions), holes => _replica.OnCutEvent(() => ended(holes)));
 
     void ICutEffects.OnStageChanged()
     {

@@ -37,10 +37,13 @@ internal sealed partial class ReplicaHost
     void IReplicaEffects.FindHoles(ulong search, RegionRuns regions) =>
         _node.After(Image.Latency.Draw(_searches), () =>
         {
-            RegionRuns holes = regions.Where((region, _) => IsHole((long)region * StoreFormat.RegionBytes));
+            RegionRuns holes = HolesAmong(regions);
             long delay = SearchDelayNs + _world.Options.Disk.Draw(_searches);
             _node.After(delay, () => Machine?.OnHolesFound(search, holes, Now));
         });
+
+    public RegionRuns HolesAmong(RegionRuns regions) =>
+        regions.Where((region, _) => IsHole((long)region * StoreFormat.RegionBytes));
 
     private bool IsHole(long regionStart)
     {

@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using Ublk.Replication.Replica;
 using Ublk.Replication.Snapshots;
+using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Tests.Simulation.Cluster;
 using Ublk.Tests.Simulation.Judge;
@@ -102,6 +103,12 @@ internal sealed class SimulatedCut : ICutEffects
     {
         IoBuffer read = buffer;
         Later(() => _side[offsetBytes].CopyTo(read.Span), ended);
+    }
+
+    void ICutEffects.FindHoles(RegionRuns regions, Action<RegionRuns> ended)
+    {
+        RegionRuns holes = RegionRuns.None;
+        Later(() => holes = Replica.HolesAmong(regions), _ => ended(holes));
     }
 
     void ICutEffects.OnStageChanged()

@@ -27,6 +27,7 @@ public sealed partial class ScheduleTests
             new("section 11", AResyncGoesThroughTheOverlay),
             new("section 11", AReconcileGoesThroughTheOverlay),
             new("section 11", ADiscardIsSavedFirst),
+            new("section 11", ADiscardOfAHoleReadsNothing),
             new("section 11", AReaderMeetsAWrite),
             new("section 11", AFullOverlayStopsNoWrite) { World = s_two },
             new("section 11", AStalledOverlayStopsNoWrite) { World = s_two },
@@ -191,6 +192,20 @@ public sealed partial class ScheduleTests
         history.Discard(0, 4 * RegionBlocks);
         history.Rest();
         Expect(cut.Cut.Overlay!.SavedBytes == 2 * StoreFormat.GrainBytes, "only grains with data take room");
+    }
+
+    private static void ADiscardOfAHoleReadsNothing(ClusterHistory history)
+    {
+        ServeWritten(history);
+        history.Discard(0, 4 * RegionBlocks);
+        history.Rest();
+        SimulatedCut cut = history.Snapshot(2);
+        history.Discard(0, 4 * RegionBlocks);
+        history.Rest();
+        Expect(cut.Cut.Overlay!.Changed() is [], "no grain is saved");
+        history.WriteDone(One);
+        history.Rest();
+        Expect(cut.Cut.Overlay.Changed() is [_], "a write is saved all the same");
     }
 
     // The read of the image begins before the grain is saved, and ends after it is written.
