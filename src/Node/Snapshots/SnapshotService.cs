@@ -299,9 +299,9 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             throw new CommandException(ExitCode.Busy, $"snapshot {found.Title} is being read");
         }
 
-        // Only a leader knows whether a record names a further copy on a silent node.
+        // This node's metadata may be old, and a rollback may need the snapshot by now.
         bool isRecorded = found.IsRecorded ||
-            (inventory is { Unanswered: [_, ..], Cluster.State.Level: >= ClusterRules.SnapshotsLevel } &&
+            (inventory.Cluster.State.Level >= ClusterRules.SnapshotsLevel &&
                 (await cluster.Metadata.ReadAsync(cancellationToken)).Snapshot(found.Key) is not null);
         if (isRecorded)
         {
