@@ -73,7 +73,7 @@ internal static class NodeVerbs
         uint node = step.Node.Id;
 
         // A node that another operator has uncordoned meanwhile may get new replicas.
-        await step.AchieveAsync(NodeApi.DrainNode.For(step.Node.Name), new(), state => IsEmpty(
+        await step.ChangeNodeAsync(NodeApi.DrainNode.For(step.Node.Name), new(), state => IsEmpty(
             state, one => one.Node == node &&
                 (state.Node(node)?.Standing == NodeStanding.Draining || WasThere(step, one))));
 
@@ -89,7 +89,7 @@ internal static class NodeVerbs
 
     private static async Task MaintainAsync(Step step)
     {
-        await step.AchieveAsync(
+        await step.ChangeNodeAsync(
             NodeApi.MaintainNode.For(step.Node.Name), new(),
             state =>
                 !state.Volumes.Any(one => VolumeVerbs.IsUsed(one) && one.Attachment!.Node == step.Node.Id));
@@ -109,8 +109,9 @@ internal static class NodeVerbs
     private static async Task DrainDiskAsync(Step step)
     {
         ModelDisk disk = step.Cluster.DiskOf(step.Random.Pick(step.Volume.Replicas));
-        string node = step.State.Node(disk.Host.Id)?.Name ?? disk.Host.Name;
-        await step.AchieveAsync(
+        step.Node = step.State.Node(disk.Host.Id)!;
+        string node = step.Node.Name;
+        await step.ChangeNodeAsync(
             DiskApi.DrainDisk.For(node, disk.Name), new(),
             state => IsEmpty(state, one => one.IsOn(disk.Host.Id, disk.Name) &&
                 (state.Node(one.Node)?.Disk(disk.Name) is { IsDraining: true } || WasThere(step, one))));

@@ -97,6 +97,11 @@ internal sealed class Step(Cluster cluster, int seed)
             state.VolumeWithId(Volume.Id) is null or { Standing: VolumeStanding.Deleting } ||
             state.Volumes.Any(one => (one.Id == Volume.Id || one.Name == Name) && isDone(one)));
 
+    /// <summary>The same, for a goal of its node. A replacement may have taken the name.</summary>
+    public Task ChangeNodeAsync<TRequest, TReply>(
+        Endpoint<TRequest, TReply> endpoint, TRequest request, Func<ClusterState, bool> isDone) =>
+        AchieveAsync(endpoint, request, state => state.Node(Node.Id)?.Name != Node.Name || isDone(state));
+
     /// <summary>Returns false after a refusal.</summary>
     public async Task<bool> TryAsync(Func<Step, Task> work)
     {
