@@ -96,7 +96,6 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             }
         }
 
-        Hosts.BeginDecision();
         foreach (VolumeRecord volume in moment.Only ?? moment.State.Volumes)
         {
             ForgetOutdated(volume, moment.NowMs);
@@ -215,7 +214,6 @@ internal sealed class ClusterController(uint self, ControlOptions options)
                 volume.Name, note.Text, new ReleaseVolume(volume.Name, attachment.Epoch, moment.UnixMs));
         }
 
-        Hosts.Give(moment.State, to.Id);
         string reason = $"{silent}; node {to.Name} takes over";
         Tell(volume.Name, new ControlNote("failover", volume.Name, reason), notes);
         return new TakeOverAction(volume.Name, reason, new AttachVolume(

@@ -8,14 +8,10 @@ internal sealed class HostChoice(NodeWatch watch)
     // Among nodes of equal rank, those that were unreachable within this time are chosen last.
     private const int SteadyMs = 60_000;
 
-    // Counted once for each decision, because a lost host's volumes are all placed at once.
-    private Dictionary<uint, int>? _attachments;
-
-    public void BeginDecision() => _attachments = null;
-
-    /// <summary>Counts a volume that a node is about to get, so that the next ones go elsewhere.</summary>
-    public void Give(ClusterState state, uint node) =>
-        AttachmentsIn(state)[node] = AttachmentsIn(state).GetValueOrDefault(node) + 1;
+    // Counted once for each list of volumes, because a lost host's volumes are all placed at once. Those
+    // that a node is about to get do not count, or the volumes of one application would be parted.
+    private IReadOnlyList<VolumeRecord>? _counted;
+    private Dictionary<uint, int> _attachments = [];
 
     /// <summary>Chooses the node.</summary>
     /// <param name="chosen">The node; null if none is suitable.</param>
@@ -50,7 +46,7 @@ internal sealed class HostChoice(NodeWatch watch)
             .OrderByDescending(node => watch.BeatOf(node.Id)!.Level >= state.Level)
             .ThenByDescending(node => RankOf(volume, node.Id, inSync))
             .ThenByDescending(node => watch.AliveMs(node.Id, nowMs) >= SteadyMs)
-            .ThenBy(node => AttachmentsIn(state).GetValueOrDefault(node.Id))
+            .ThenBy(node => AttachmentsOf(state, node.Id))
             .ThenBy(node => node.Id).First();
         return null;
     }
@@ -68,9 +64,17 @@ internal sealed class HostChoice(NodeWatch watch)
 
     private static string HostOf(string address) => address[..address.LastIndexOf(':')];
 
-    private Dictionary<uint, int> AttachmentsIn(ClusterState state) => _attachments ??= state.Volumes
-        .Select(volume => volume.Attachment).OfType<AttachmentRecord>()
-        .CountBy(attachment => attachment.Node).ToDictionary();
+    private int AttachmentsOf(ClusterState state, uint node)
+    {
+        if (!ReferenceEquals(_counted, state.Volumes))
+        {
+            _counted = state.Volumes;
+            _attachments = _counted.Select(volume => volume.Attachment).OfType<AttachmentRecord>()
+                .CountBy(attachment => attachment.Node).ToDictionary();
+        }
+
+        return _attachments.GetValueOrDefault(node);
+    }
 
     private string? ShortageOf(ClusterState state, VolumeRecord volume, long nowMs)
     {

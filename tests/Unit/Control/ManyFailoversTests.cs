@@ -22,11 +22,11 @@ public sealed class ManyFailoversTests
     }
 
     [Fact]
-    public void TheyAreSpreadAndOneConflictHoldsUpNoOther()
+    public void TheyStayTogetherAndOneConflictHoldsUpNoOther()
     {
         AttachVolume[] parts =
             [.. PlanAfter(BeatOf(3)).Actions.Cast<TakeOverAction>().Select(action => action.Command)];
-        Assert.Equal([10, 10], parts.CountBy(part => part.Node).Select(count => count.Value));
+        Assert.Single(parts.DistinctBy(part => part.Node));
 
         _world.Done(new AttachVolume("v11", 3, 3, 0, 0) { Nbd = "" });
         CommandAnswer answer = _world.Done(new FailOverVolumes(parts));
