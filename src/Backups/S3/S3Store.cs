@@ -24,7 +24,7 @@ internal sealed class S3Store : IObjectStore
 
     public string Address => _address.ToString();
 
-    public int InFlight => S3Window.MaxRequests;
+    public int InFlight { get; } = S3Window.ChunksFor(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes);
 
     /// <summary>Opens s3://BUCKET/PREFIX. Nothing is sent yet.</summary>
     /// <exception cref="CommandException">The address or the file is not usable.</exception>

@@ -31,6 +31,13 @@ public sealed class S3WindowTests : IDisposable
         }
     }
 
+    [Theory]
+    [InlineData(192, 8)]
+    [InlineData(1024, 16)]
+    [InlineData(1 << 20, 64)]
+    public void LittleMemoryAllowsFewerChunks(long mebibytes, int expected) =>
+        Assert.Equal(expected, S3Window.ChunksFor(mebibytes << 20));
+
     public void Dispose() => _window.Dispose();
 
     // Returns how many of a hundred requests were sent at once. The others are cancelled.
