@@ -30,8 +30,8 @@ internal interface IStandbySites
 
     Task DemoteSourcesAsync(SourceRequest request);
 
-    /// <summary>Whether the sources are known to hold just what they held at some cuts.</summary>
-    Task<bool> AreUnchangedAsync(IReadOnlyList<ReadingView> cuts);
+    /// <summary>Whether the sources hold just what they held at some cuts; null if that is unknown.</summary>
+    Task<bool?> AreUnchangedAsync(IReadOnlyList<ReadingView> cuts);
 
     /// <summary>Cuts the sources at one moment, and keeps the cuts while they are used.</summary>
     Task WithCutsAsync(Func<IReadOnlyList<ReadingView>, Task> use);
@@ -86,37 +86,36 @@ internal sealed class StandbyRound(StandbyRecord standby, IStandbySites sites)
             results.Add(await sites.PullAsync(volume, cut, Version));
         }
 
-        if (standby.IsSwitching)
-        {
-            await ConfirmAsync(cuts);
-        }
-
+        bool isLast = standby.IsSwitching && await ConfirmAsync(cuts);
         string name = !standby.IsFirstCopy() && !results.Exists(one => one.IsChanged) ? standby.Point!.Name
             : StandbyRules.PointName(atMs, Volumes(), standby.Point?.Name);
         Version = await sites.ExecuteAsync(new EndRound(
             standby.Id, Version, new StandbyPoint(name, atMs, results.Sum(one => one.ReceivedBytes)),
             [.. results.Zip(cuts, (result, cut) => new CommonPoint(atMs, result.OwnMark, cut.Mark))]));
-        if (standby.IsSwitching)
+        if (isLast)
         {
             _ = await sites.ExecuteAsync(new PromoteStandby(standby.Id, Version, []));
         }
     }
 
     // The source's operator can make it writable again at any time, and the last round may have been long.
-    private async Task ConfirmAsync(IReadOnlyList<ReadingView> cuts)
+    // Returns false if another round is needed: a replica that was away at the cuts knows no changes since.
+    private async Task<bool> ConfirmAsync(IReadOnlyList<ReadingView> cuts)
     {
         SourceView[] sources = await StillDemotedAsync();
         if (IsOlder(sources))
         {
             // Only a second demotion makes sure there. A source that is in use again is spared it.
-            await RequireUnchangedAsync(cuts);
+            RequireUnchanged(await sites.AreUnchangedAsync(cuts) == true);
             await DemoteAsync(sources);
         }
 
-        await RequireUnchangedAsync(cuts);
+        bool? areUnchanged = await sites.AreUnchangedAsync(cuts);
+        RequireUnchanged(areUnchanged ?? !IsOlder(sources));
 
         // That has taken a cut, which may last for seconds.
         _ = await StillDemotedAsync();
+        return areUnchanged == true;
     }
 
     private async Task<SourceView[]> StillDemotedAsync()
@@ -131,9 +130,9 @@ internal sealed class StandbyRound(StandbyRecord standby, IStandbySites sites)
         return sources;
     }
 
-    private async Task RequireUnchangedAsync(IReadOnlyList<ReadingView> cuts)
+    private static void RequireUnchanged(bool isUnchanged)
     {
-        if (!await sites.AreUnchangedAsync(cuts))
+        if (!isUnchanged)
         {
             throw new CommandException(ExitCode.Busy, "its source may have been written during the switch");
         }

@@ -74,17 +74,17 @@ internal sealed class StandbySites(
     public Task DemoteSourcesAsync(SourceRequest request) =>
         _source.CallAsync(SourceApi.DemoteSources, request, ended);
 
-    public async Task<bool> AreUnchangedAsync(IReadOnlyList<ReadingView> cuts)
+    public async Task<bool?> AreUnchangedAsync(IReadOnlyList<ReadingView> cuts)
     {
         IReadOnlyList<ReadingView> present = await _source.CallAsync(SourceApi.CutSources, _sources, ended);
-        return !(await Task.WhenAll(cuts.Zip(present, IsUnchangedAsync))).Contains(false);
+        return (await Task.WhenAll(cuts.Zip(present, IsUnchangedAsync))).Aggregate((all, one) => all & one);
 
-        async Task<bool> IsUnchangedAsync(ReadingView before, ReadingView now)
+        async Task<bool?> IsUnchangedAsync(ReadingView before, ReadingView now)
         {
             await using var reading = new SnapshotReading(_source.Client, now, time);
             RangePage changed = await _source.CallAsync(
                 DataApi.ReadingRanges.For(now.Id), new RangeRequest(before.Mark), ended);
-            return now.SizeBytes == before.SizeBytes && changed is { IsKnown: true, Ranges: [] };
+            return changed.IsKnown ? now.SizeBytes == before.SizeBytes && changed.Ranges is [] : null;
         }
     }
 

@@ -12,6 +12,7 @@ internal sealed class StandbyCheck(World world) : Check
     private readonly Dictionary<string, string?> _lossOfPromotion = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> _receivedAtMs = new(StringComparer.Ordinal);
     private bool _hasClockStepped;
+    private bool _wasMadeWritable;
 
     private ContentsCheck Contents => world.Check<ContentsCheck>();
 
@@ -49,6 +50,13 @@ internal sealed class StandbyCheck(World world) : Check
             case ChangeStandby { Problem: { } problem }
                 when problem.Contains("made writable again") && _demotedAtMs.Count == 0:
                 world.Fail("never demoted", problem);
+                break;
+            case DemoteVolumes { IsDemoted: false }:
+                _wasMadeWritable = true;
+                break;
+            case ChangeStandby { Problem: { } problem }
+                when problem.Contains("may have been written") && !_wasMadeWritable:
+                world.Fail("switch given up", problem);
                 break;
             case EndRound end:
                 OnFault(cluster);
