@@ -105,9 +105,9 @@ internal static class CopyGate
     private static Decision? KeepsCopies(Goal goal, GroupRecord after)
     {
         // Damage may be found, and a lost replica may return, between the two steps of a change.
-        bool isRebuild = goal.Steps.Any(one => one.Step.IsLeavingLost);
         ReplicaRecord? leaving = goal.Volume.Replicas.FirstOrDefault(
             one => goal.Volume.IsWanted(one.Id) && !after.Replicas.Contains(one.Id));
+        bool isRebuild = goal.Steps.Any(one => one.Step.IsLeavingLost && one.Step.Leaving?.Id == leaving?.Id);
         if (leaving is not null && (!isRebuild || goal.IsOpen(leaving)) &&
             goal.Volume.WithFindingOf(goal.Writer).DamageObstacle(leaving) is { } damage)
         {
