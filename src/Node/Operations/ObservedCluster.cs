@@ -87,6 +87,10 @@ internal sealed class ObservedCluster
     public IEnumerable<JobProgressReport> Jobs =>
         _answers.Reports.Values.SelectMany(report => report.Jobs ?? []);
 
+    /// <summary>Whether another node carries out a job, which the metadata then may not record.</summary>
+    public bool HasJobsElsewhere =>
+        _answers.Reports.Any(one => one.Value.Jobs is [_, ..] && State.Node(one.Key)?.Name != _known.Self);
+
     /// <summary>The disks of the reachable nodes.</summary>
     public IReadOnlyList<NodeCapacity> Rooms => field ??= [.. Nodes.SelectMany(node => node.Rooms())];
 

@@ -78,8 +78,9 @@ internal sealed class Chores(ControlOptions options)
         }
 
         // Release 0.1 keeps its jobs to itself, so beside it a learner or a writer may have an unknown owner.
-        bool knowsAllWork = _facts.Leads && (goal.State.Level >= ClusterRules.JobsLevel ||
-            goal.Observed.Nodes.All(node => node.Level >= ClusterRules.JobsLevel));
+        bool knowsAllWork = _facts.Leads && !goal.Observed.HasJobsElsewhere &&
+            (goal.State.Level >= ClusterRules.JobsLevel ||
+                goal.Observed.Nodes.All(node => node.Level >= ClusterRules.JobsLevel));
         bool IsNeeded(ReplicaRecord replica) =>
             _facts.Jobs.Sum(job => job.Steps.Count(step => step.Names(replica))) >
             steps.Count(one => one.Memory.Outcome is not null && one.Step.Names(replica));
