@@ -187,7 +187,7 @@ internal sealed class SnapshotCheck(World world) : Check
         {
             if (view.State == SnapshotState.Safe &&
                 step.State.Volume(view.Volume) is { Standing: VolumeStanding.Ready } volume &&
-                volume.Snapshots.FirstOrDefault(one => one.TakenAt == view.TakenAt) is { } snapshot &&
+                volume.Snapshot(view.Name) is { } snapshot && snapshot.TakenAt == view.TakenAt &&
                 new SnapshotKey(volume.Id, snapshot.Id) is var key && !_known[key].DropsMs.Exists(IsNews) &&
                 step.Cluster.CopiesOf(key).Count(one => !one.Disk.IsLost) < NeededBy(key, step.States))
             {
