@@ -12,7 +12,7 @@ internal sealed class StandbyCheck(World world) : Check
     private readonly Dictionary<string, string?> _lossOfPromotion = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> _receivedAtMs = new(StringComparer.Ordinal);
     private bool _hasClockStepped;
-    private bool _wasMadeWritable;
+    private bool _maySourceDiffer;
 
     private ContentsCheck Contents => world.Check<ContentsCheck>();
 
@@ -52,10 +52,12 @@ internal sealed class StandbyCheck(World world) : Check
                 world.Fail("never demoted", problem);
                 break;
             case DemoteVolumes { IsDemoted: false }:
-                _wasMadeWritable = true;
+            case Configure grown
+                when grown.Next.SizeBytes > before.Volume(grown.Volume)?.Configuration.SizeBytes:
+                _maySourceDiffer = true;
                 break;
             case ChangeStandby { Problem: { } problem }
-                when problem.Contains("may have been written") && !_wasMadeWritable:
+                when problem.Contains("may have been written") && !_maySourceDiffer:
                 world.Fail("switch given up", problem);
                 break;
             case EndRound end:
