@@ -44,9 +44,10 @@ internal static class DamageRules
 
     /// <summary>Why no replica may be added, or a working one may not leave; null if it may.</summary>
     /// <param name="leaving">Null for an addition.</param>
-    public static string? DamageObstacle(this VolumeRecord volume, ReplicaRecord? leaving)
+    /// <param name="isNew">Whether it was found during the change, and so may be the successor's.</param>
+    public static string? DamageObstacle(this VolumeRecord volume, ReplicaRecord? leaving, bool isNew = false)
     {
-        bool mayBeOnlyRightCopy = leaving is not null && volume.WholeGroup.Replicas.Count > 1 &&
+        bool mayBeOnlyRightCopy = leaving is not null && (volume.WholeGroup.Replicas.Count > 1 || isNew) &&
             volume.ImageDamage().Any(found => found.Replica != leaving.Id);
         return !volume.IsInDoubt() && !mayBeOnlyRightCopy ? null
             : $"volume {volume.Name} has damage that no scrub has cleared, so a change of its replicas " +

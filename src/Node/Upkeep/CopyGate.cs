@@ -108,16 +108,18 @@ internal static class CopyGate
         ReplicaRecord? leaving = goal.Volume.Replicas.FirstOrDefault(
             one => goal.Volume.IsWanted(one.Id) && !after.Replicas.Contains(one.Id));
         bool isRebuild = goal.Steps.Any(one => one.Step.IsLeavingLost && one.Step.Leaving?.Id == leaving?.Id);
+        bool isNew = goal.Memory.First?.ImageDamage().Any() == false;
         if (leaving is not null && (!isRebuild || goal.IsOpen(leaving)) &&
-            goal.Volume.WithFindingOf(goal.Writer).DamageObstacle(leaving) is { } damage)
+            goal.Volume.WithFindingOf(goal.Writer).DamageObstacle(leaving, isNew) is { } damage)
         {
             return new Wait(damage, Goal.ShortLimitMs, ExitCode.Busy);
         }
 
-        int now = goal.Observed.SoundIn(goal.Volume, goal.Volume.WholeGroup);
+        // The replica that leaves may only be restarting, so its absence excuses nothing.
+        bool isSilent = !isRebuild && leaving is not null && goal.Observed.ReportOf(leaving.Node) is null;
+        int now = goal.Observed.SoundIn(goal.Volume, goal.Volume.WholeGroup) +
+            (isSilent && !goal.Observed.ViewOf(goal.Volume, leaving!).IsSound() ? 1 : 0);
         int then = goal.Observed.SoundIn(goal.Volume, after);
-
-        // The replica that leaves may only be restarting, so its absence excuses no incomplete successor.
         bool lacksSuccessor = !isRebuild && leaving is not null &&
             after.Replicas.Except(goal.Volume.WholeGroup.Replicas)
                 .Any(fresh => !goal.Observed.ReplicasOf(goal.Volume).First(one => one.Id == fresh).IsWhole());
