@@ -34,7 +34,10 @@ internal static class SnapshotPlans
 
         if (volume.Restore is not { } restore)
         {
-            return new End($"it has the contents of snapshot {last.Title}{WayBack(volume, last)}");
+            // This job stays until those of the rollbacks that it has replaced have seen it.
+            return goal.Steps.First(one => one.Step.Kind == JobStepKind.Restore).Step != step
+                ? new Progress("finishing")
+                : new End($"it has the contents of snapshot {last.Title}{WayBack(volume, last)}");
         }
 
         if (restore.Problem is { } problem)
