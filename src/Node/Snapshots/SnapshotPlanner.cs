@@ -111,7 +111,14 @@ internal sealed class SnapshotPlanner(
                 cluster, state, volumes is [var only] ? only.Id : null, _ => true, cancellationToken);
             string? name = isKept ? NameAmong(inventory) : null;
             bool mayWait = time.GetElapsedTime(start) < s_readyLimit;
-            CutMember?[] members = [.. volumes.Select(volume => MemberOf(volume, inventory, mayWait))];
+
+            // A node that is asked about all volumes reports the space of its first disk.
+            CutMember?[] members = await Task.WhenAll(volumes.Select(async volume => MemberOf(
+                volume,
+                volumes is [_] || volume.Replicas.All(one => one.Disk == DiskRecord.FirstName) ? inventory
+                    : await SnapshotInventory.AskAsync(
+                        cluster, state, volume.Id, _ => true, cancellationToken),
+                mayWait)));
             if (Array.TrueForAll(members, member => member is not null))
             {
                 return (state, new SnapshotCoordinator(cluster.Node.Rpcs, members!, name, time));
