@@ -166,6 +166,12 @@ internal sealed class StandbyCreation(
             throw new CommandException(failure.Code, $"{stays} they cannot be kept: {failure.Message}");
         }
 
+        if (old.Any(one => _cluster.Metadata.State.VolumeWithId(one.Id)?.Snapshot(name) is null))
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"{stays} the metadata has not recorded snapshot {name}", "repeat the command");
+        }
+
         return kept.All(one => one.State == SnapshotState.Safe) ? name : throw new CommandException(
             ExitCode.Busy,
             $"{stays} too few replicas have space for snapshot {name}",
