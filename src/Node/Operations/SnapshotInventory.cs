@@ -27,7 +27,7 @@ internal sealed record SnapshotInventory(
                 stored => new FoundCopy(Cluster.State.Node(report.Key)!, stored))),
             volume => volume.Id, copy => copy.Stored.Record.Replica.Volume, SnapshotsOf,
             StringComparer.Ordinal)
-            .SelectMany(each => each, (_, one) => one with { IsReadable = Cluster.ReachesDiskOf }),
+            .SelectMany(each => each, (_, one) => one with { IsReadable = replica => Has(replica, one) }),
     ];
 
     /// <summary>The copies that no other replica would get if theirs left.</summary>
@@ -152,6 +152,10 @@ internal sealed record SnapshotInventory(
                 "repeat the command with --drop-snapshots");
         }
     }
+
+    // This node's metadata may not know yet that a copy is gone.
+    private bool Has(ReplicaRecord replica, FoundSnapshot snapshot) => Cluster.ReachesDiskOf(replica) &&
+        (!Reports.ContainsKey(replica.Node) || snapshot.Copies.Any(copy => copy.Node.Id == replica.Node));
 
     private static IEnumerable<FoundSnapshot> SnapshotsOf(VolumeRecord volume, IEnumerable<FoundCopy> copies)
     {
