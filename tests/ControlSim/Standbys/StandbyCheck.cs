@@ -94,6 +94,13 @@ internal sealed class StandbyCheck(World world) : Check
                 _ = world.Check<SnapshotCheck>().Unwanted.Add(lost.Name);
                 _ = await step.CallAsync(SnapshotApi.DeleteSnapshot.For(volume.Name, lost.Name));
             }
+
+            // A switch waits for its standby's quorum, and explain says how to call it off.
+            if (step.State.StandbyOf(volume.Id) is { IsSwitching: true } &&
+                ProgressCheck.IsBeyondHelp(step.Cluster, volume))
+            {
+                _ = await step.CallAsync(StandbyApi.CancelSwitch.For(volume.Name));
+            }
         }
     }
 
@@ -117,7 +124,8 @@ internal sealed class StandbyCheck(World world) : Check
     // Rot needs a scrub, and perhaps an operator's choice.
     private static bool IsSound(Cluster cluster, VolumeRecord volume) =>
         volume.Damage is null && !ProgressCheck.IsBeyondHelp(cluster, volume) &&
-        !CopyCheck.GroupOf(cluster, volume).Any(one => one.Blocks.Any(block => block is { IsRotten: true }));
+        !CopyCheck.GroupOf(cluster, volume).Any(
+            one => one.Damage is not null || one.Blocks.Any(block => block is { IsRotten: true }));
 
     private void NoteDemoted(ClusterState state)
     {
