@@ -108,7 +108,7 @@ internal static class CopyGate
         ReplicaRecord? leaving = goal.Volume.Replicas.FirstOrDefault(
             one => goal.Volume.IsWanted(one.Id) && !after.Replicas.Contains(one.Id));
         bool isRebuild = goal.Steps.Any(one => one.Step.IsLeavingLost && one.Step.Leaving?.Id == leaving?.Id);
-        bool isNew = goal.Memory.First?.ImageDamage().Any() == false;
+        bool isNew = goal.Steps.Any(one => one.Memory.First?.ImageDamage().Any() == false);
         if (leaving is not null && (!isRebuild || goal.IsOpen(leaving)) &&
             goal.Volume.WithFindingOf(goal.Writer).DamageObstacle(leaving, isNew) is { } damage)
         {
