@@ -127,7 +127,7 @@ internal sealed partial class VolumeWrites
     {
         foreach (int place in Flow.Backlogged)
         {
-            if (_lags[place].IsSilent(Window, _options.SilenceLimit, _clock.Now))
+            if (_lags[place].IsSilent(Window, _options.SilenceLimit, _clock.Now) && !Flow.TrySendAll(place))
             {
                 LeaveBehind(place);
             }
@@ -136,6 +136,11 @@ internal sealed partial class VolumeWrites
         _kept = Growth.IsOverdue ? default : _kept;
         Growth.Trim();
     }
+
+    // Less than that part of the window makes no burst that the host would notice.
+    private bool HasPaused(int place) => _lags[place].Bytes >= Window.MaxBytes / 32 &&
+        _replicas.Counting.Has(place) && _lags[place].IsSilent(Window, _options.PauseLimit, _clock.Now) &&
+        !_lags[place].IsSilent(Window, _options.BacklogLimit, _clock.Now);
 
     private void LeaveBehind(int place)
     {

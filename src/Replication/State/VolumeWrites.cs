@@ -41,7 +41,7 @@ internal sealed partial class VolumeWrites
         _reading = reading;
         Window = new WriteWindow(firstSequence, options.WindowOperations, options.WindowBytes);
         Growth = new WindowGrowth(options, Window, replicas, clock, alarm, effects);
-        Flow = new FlowControl(Window, replicas, effects);
+        Flow = new FlowControl(options, Window, replicas, clock, effects);
         Absences = new Absences(replicas, Window, isUsed: !options.ChecksLocalReads);
         _open = new RangeIndex(options.WindowOperations);
         _held = new Queue<ulong>(options.MaxRequests);
@@ -255,7 +255,7 @@ internal sealed partial class VolumeWrites
         Batching.OnSequenced(operation, isCommit);
         foreach (int place in _replicas.InStream)
         {
-            Flow.Send(place, operation);
+            Flow.Send(place, operation, HasPaused(place));
         }
 
         if (isCommit)

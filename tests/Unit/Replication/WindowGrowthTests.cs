@@ -56,6 +56,25 @@ public sealed class WindowGrowthTests
         Assert.Equal(Operations + 7ul, _effects.HeldAbove);
     }
 
+    [Fact]
+    public void ABacklogLeavesAtTwiceItsPaceUntilTheHostWaits()
+    {
+        Run(200, pace: 0, rate: 1, bytes: 64 << 10);
+        Assert.Equal(16ul, _effects.HeldAbove);
+        Run(51, pace: 2, rate: 1, bytes: 64 << 10);
+        Assert.Equal(17ul + (2 * 50), _effects.HeldAbove);
+        Run(10, pace: 2, rate: 0);
+        Assert.Equal(ulong.MaxValue, _effects.HeldAbove);
+    }
+
+    [Fact]
+    public void ALongPauseThatFitsTheWindowCostsNoDeparture()
+    {
+        Run(100, pace: 0, rate: 1, bytes: 64 << 10);
+        Run(900, pace: 0, rate: 0);
+        Assert.Equal((true, ulong.MaxValue), (IsInStream, _effects.HeldAbove));
+    }
+
     [Theory]
     [InlineData(Rate)]
     [InlineData(0)]
@@ -114,9 +133,9 @@ public sealed class WindowGrowthTests
     }
 
     // The pace and the rate are in operations per millisecond.
-    private void Run(int milliseconds, int pace, int rate = Rate)
+    private void Run(int milliseconds, int pace, int rate = Rate, int bytes = 4096)
     {
-        var write = new BlockRequest(BlockOperation.Write, BlockRequestFlags.None, 0, 4096, default, 1);
+        var write = new BlockRequest(BlockOperation.Write, BlockRequestFlags.None, 0, bytes, default, 1);
         for (int step = 0; step < milliseconds; step++)
         {
             _now += Millisecond;
