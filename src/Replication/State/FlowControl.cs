@@ -17,6 +17,9 @@ internal sealed class FlowControl(
     /// <summary>The replicas of the stream that have a backlog.</summary>
     public ReplicaMask Backlogged => _held & replicas.InStream;
 
+    /// <summary>Whether the host's next write waits for space in the window.</summary>
+    public bool IsWindowFull { get; set; }
+
     /// <summary>A replica enters the stream, in a session that has had no operation yet.</summary>
     public void Enter(int place)
     {
@@ -53,19 +56,25 @@ internal sealed class FlowControl(
             return;
         }
 
-        // A host that has stopped writing may be waiting for this replica.
-        bool isHostBusy = clock.Now - window[window.Next - 1].SequencedAt < options.PauseLimit;
+        // If no write gets its quorum, or the window is full, the host may be waiting for this replica.
+        long writtenAt = window[Math.Min(window.FirstOpen, window.Next - 1)].SequencedAt;
+        bool isHostBusy = clock.Now - writtenAt < options.PauseLimit && !IsWindowFull;
         _pauses[place] =
             isHostBusy && _pauses[place] is var (beganAt, endedAt) ? (beganAt, endedAt ?? clock.Now) : null;
         Release(place);
     }
 
-    /// <summary>Sends a replica with a backlog all that it accepts; false if some is left.</summary>
+    /// <summary>Sends a replica its whole backlog, unless that is more than it accepts.</summary>
     public bool TrySendAll(int place)
     {
+        if (!window.Fits(FirstUnanswered(place), window.Next - 1))
+        {
+            return false;
+        }
+
         _pauses[place] = null;
         Release(place);
-        return !_held.Has(place);
+        return true;
     }
 
     private void Release(int place)

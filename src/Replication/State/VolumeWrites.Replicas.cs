@@ -138,7 +138,7 @@ internal sealed partial class VolumeWrites
     }
 
     // Less than that part of the window makes no burst that the host would notice.
-    private bool HasPaused(int place) => _lags[place].Bytes >= Window.MaxBytes / 32 &&
+    private bool HasPaused(int place) => _lags[place].Bytes >= Window.MaxBytes / 8 &&
         _replicas.Counting.Has(place) && _lags[place].IsSilent(Window, _options.PauseLimit, _clock.Now) &&
         !_lags[place].IsSilent(Window, _options.BacklogLimit, _clock.Now);
 

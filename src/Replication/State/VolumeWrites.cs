@@ -238,7 +238,13 @@ internal sealed partial class VolumeWrites
         }
 
         bool isRead = _reading.TryFindOverlap(wanted.OffsetBytes, wanted.LengthBytes, ulong.MaxValue, out _);
-        if (isRead || !HasQuorumFor(wanted) || (!Growth.TryFit(wanted) && !TryRelieve(wanted)))
+        if (isRead || !HasQuorumFor(wanted))
+        {
+            return false;
+        }
+
+        Flow.IsWindowFull = !Growth.TryFit(wanted) && !TryRelieve(wanted);
+        if (Flow.IsWindowFull)
         {
             return false;
         }

@@ -22,7 +22,10 @@ public sealed class WindowGrowthTests
 
     public WindowGrowthTests()
     {
-        var options = new VolumeOptions { WindowOperations = Operations, BacklogLimit = 500 * Millisecond };
+        var options = new VolumeOptions
+        {
+            WindowOperations = Operations, WindowBytes = 10 << 20, BacklogLimit = 500 * Millisecond,
+        };
         var group = new ReplicaGroup(ReplicaMask.First(3), QuorumRule.Majority(3));
         _machine = new VolumeMachine(options, new VolumeConfiguration(1, group), 1, local: 0, _effects);
         for (int replica = 0; replica < 3; replica++)
@@ -33,13 +36,15 @@ public sealed class WindowGrowthTests
 
     private bool IsInStream => _machine.Replicas.InStream.Has(Third);
 
-    [Fact]
-    public void RepeatedPausesCostNoWaitNoDepartureAndNoAllocation()
+    [Theory]
+    [InlineData(4096)]
+    [InlineData(8192)]
+    public void RepeatedPausesCostNoWaitNoDepartureAndNoAllocation(int bytes)
     {
         void Second()
         {
-            Run(200, pace: 0);
-            Run(800, pace: 2 * Rate);
+            Run(200, pace: 0, Rate, bytes);
+            Run(800, pace: 2 * Rate, Rate, bytes);
         }
 
         Second();
@@ -60,9 +65,9 @@ public sealed class WindowGrowthTests
     public void ABacklogLeavesAtTwiceItsPaceUntilTheHostWaits()
     {
         Run(200, pace: 0, rate: 1, bytes: 64 << 10);
-        Assert.Equal(16ul, _effects.HeldAbove);
+        Assert.Equal(20ul, _effects.HeldAbove);
         Run(51, pace: 2, rate: 1, bytes: 64 << 10);
-        Assert.Equal(17ul + (2 * 50), _effects.HeldAbove);
+        Assert.Equal(21ul + (2 * 50), _effects.HeldAbove);
         Run(10, pace: 2, rate: 0);
         Assert.Equal(ulong.MaxValue, _effects.HeldAbove);
     }
