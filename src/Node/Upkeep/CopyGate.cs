@@ -116,9 +116,10 @@ internal static class CopyGate
         }
 
         // The replica that leaves may only be restarting, so its absence excuses nothing.
-        bool isSilent = !isRebuild && leaving is not null && goal.Observed.ReportOf(leaving.Node) is null;
-        int now = goal.Observed.SoundIn(goal.Volume, goal.Volume.WholeGroup) +
-            (isSilent && !goal.Observed.ViewOf(goal.Volume, leaving!).IsSound() ? 1 : 0);
+        bool mayReturn = !isRebuild && leaving is not null &&
+            goal.Observed.StatusOf(goal.Volume, leaving) is not { MissingRegions: > 0 } &&
+            goal.Observed.ViewOf(goal.Volume, leaving) is { Damage: null } view && !view.IsSound();
+        int now = goal.Observed.SoundIn(goal.Volume, goal.Volume.WholeGroup) + (mayReturn ? 1 : 0);
         int then = goal.Observed.SoundIn(goal.Volume, after);
         bool lacksSuccessor = !isRebuild && leaving is not null &&
             after.Replicas.Except(goal.Volume.WholeGroup.Replicas)
