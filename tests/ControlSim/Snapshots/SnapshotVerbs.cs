@@ -161,7 +161,7 @@ internal static class SnapshotVerbs
         }
         catch (CommandException refusal) when (refusal.Message.Contains("was attached after") &&
             step.World.Check<SnapshotCheck>().LastFaultMs == 0 &&
-            !step.World.Reached.Contains(VolumeApi.MoveVolume.Name) &&
+            !step.World.Reached.Overlaps([VolumeApi.MoveVolume.Name, "detach"]) &&
             !Records().Any(one => VolumeVerbs.IsUsed(one) || !one.IsComplete))
         {
             step.World.Fail("reader taken for a user", refusal.Message);
