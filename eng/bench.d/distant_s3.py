@@ -12,38 +12,38 @@ from threading import Thread
 from urllib.parse import parse_qs, unquote, urlsplit
 
 delay = int(sys.argv[1]) / 1000
-objects = {}
+objects: dict[str, tuple[bytes, str]] = {}
 
 
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
 
-    def handle(self):
+    def handle(self) -> None:
         time.sleep(2 * delay)
         super().handle()
 
-    def key(self):
+    def key(self) -> str:
         return unquote(self.path).split("/", 2)[2]
 
-    def answer(self, status, body=b""):
+    def answer(self, status: int, body: bytes = b"") -> None:
         time.sleep(delay)
         self.send_response_only(status)
         self.send_header("ETag", '"0"')
-        self.send_header("Content-Length", len(body))
+        self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
 
-    def do_PUT(self):
+    def do_PUT(self) -> None:
         body = self.rfile.read(int(self.headers["Content-Length"]))
         objects[self.key()] = body, time.strftime("%FT%TZ", time.gmtime())
         self.answer(200)
 
-    def do_DELETE(self):
+    def do_DELETE(self) -> None:
         objects.pop(self.key(), None)
         self.answer(204)
 
-    def do_GET(self):
+    def do_GET(self) -> None:
         if query := parse_qs(urlsplit(self.path).query, keep_blank_values=True):
             entries = "".join(
                 f"<Contents><Key>{key}</Key><Size>{len(body)}</Size><LastModified>{at}</LastModified></Contents>"
