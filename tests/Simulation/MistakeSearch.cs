@@ -18,7 +18,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
     [
         Mistake.HoleOfSourceTrusted, Mistake.HoleNotSynced, Mistake.HoleNotCommitted, Mistake.HoleHidesWrite,
         Mistake.ScrubTrustsOneHole,
-        Mistake.FollowerForgets, Mistake.FollowerStaysVoided,
+        Mistake.FollowerForgets, Mistake.FollowerStaysVoided, Mistake.UnsyncedIntentsSpared,
         Mistake.SecondOutageWaits, Mistake.RejoinedVoidCounts,
         Mistake.BacklogSentAtOnce, Mistake.BacklogOvertaken, Mistake.BacklogOutlivesSession,
         Mistake.FormerAnswersCount, Mistake.AppliedTwice, Mistake.AppliedClaimedAfterPowerLoss,
