@@ -112,7 +112,7 @@ public interface IReplicaEffects
         where T : struct, IMessage<T>, allows ref struct;
 
     /// <summary>The optional features that both sides of a session support.</summary>
-    SessionFeatures FeaturesOf(int session) => SessionFeatures.All;
+    SessionFeatures FeaturesOf(int session) => ProtocolVersion.Features;
 
     /// <summary>End a session; none of its messages may be delivered afterwards.</summary>
     /// <param name="text">A human-readable explanation.</param>

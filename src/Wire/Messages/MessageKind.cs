@@ -11,6 +11,10 @@ public static class ProtocolVersion
     /// node.
     /// </summary>
     public const byte Oldest = 1;
+
+    /// <summary>All optional features that this program supports.</summary>
+    public static SessionFeatures Features =>
+        SessionFeatures.All | SessionFeatures.Holes | SessionFeatures.Outage;
 }
 
 /// <summary>The first field of every message. Numbers are grouped by tens and never used again.</summary>

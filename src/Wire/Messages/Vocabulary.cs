@@ -145,8 +145,11 @@ public enum SessionFeatures : ulong
     Holes = 8,
     /// <summary>A voided replica becomes sound if its list of missing regions repeats its claim.</summary>
     Outage = 16,
-    /// <summary>All features that this program supports.</summary>
-    All = Uncommitted | Sync | Congestion | Holes | Outage,
+    /// <summary>
+    /// All features of release 0.3. Callers compile this value in, so it cannot grow;
+    /// <see cref="ProtocolVersion.Features"/> also has the later ones.
+    /// </summary>
+    All = Uncommitted | Sync | Congestion,
 }
 
 /// <summary>The content of a copy chunk.</summary>

@@ -20,7 +20,7 @@ public sealed record SessionOptions
         (ProtocolVersion.Oldest, ProtocolVersion.Current);
 
     /// <summary>One bit for each optional feature offered.</summary>
-    public ulong Features { get; init; } = (ulong)SessionFeatures.All;
+    public ulong Features { get; init; } = (ulong)ProtocolVersion.Features;
 
     /// <summary>
     /// Whether unauthenticated connections are accepted. Set only if the configuration allows them.

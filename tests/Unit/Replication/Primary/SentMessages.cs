@@ -38,7 +38,7 @@ internal sealed class SentMessages : IPrimaryEffects
 
     void IPrimaryEffects.Close(int replica, CloseReason reason, string text) => Assert.Fail(text);
 
-    SessionFeatures IPrimaryEffects.FeaturesOf(int replica) => SessionFeatures.All;
+    SessionFeatures IPrimaryEffects.FeaturesOf(int replica) => ProtocolVersion.Features;
 
     void IPrimaryEffects.Cork(ReplicaMask replicas) => Assert.Fail("a batch");
 
