@@ -9,13 +9,16 @@ public static class ContainerLayer
     // a host, and not every engine makes its layers with overlayfs.
     private const string Variable = "QUBLK_CONTAINER";
 
+    /// <summary>Whether this process runs in a container of one of our images.</summary>
+    public static bool IsPresent => Environment.GetEnvironmentVariable(Variable) == "1";
+
     /// <summary>Refuses a path that would be lost with this container.</summary>
     /// <param name="path">It need not exist yet.</param>
     /// <param name="what">What it is for, such as "the repository".</param>
     /// <exception cref="CommandException">It would be lost.</exception>
     public static void RequireOutside(string path, string what)
     {
-        if (Environment.GetEnvironmentVariable(Variable) == "1" && Holds(path))
+        if (IsPresent && Holds(path))
         {
             throw new CommandException(ExitCode.Usage,
                 $"{what} {path} is on this container's own filesystem or in memory, and would be lost when " +

@@ -19,6 +19,8 @@ daemon:
   modulesDir: /lib/modules
   # Further mounted disks that the daemon may use, after 'qublk disk add PATH'.
   disks: []
+  # With a size, such as 200Gi, each node keeps its replicas in a file with XFS, so snapshots are instant on ext4 too.
+  diskFile: {size: "", dir: /var/lib/qublk-disks}
   # Replicas are spread over the values of this label of the nodes.
   domainLabel: topology.kubernetes.io/zone
   # Settings of 'qublk serve', such as {rebuild: 30m}.

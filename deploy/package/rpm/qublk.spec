@@ -17,8 +17,8 @@ AutoReqProv: no
 # By the libraries' names, which all distributions share. .NET loads OpenSSL at run time.
 Requires: libc.so.6(GLIBC_@GLIBC@)(64bit), libm.so.6()(64bit), libssl.so.3()(64bit), bash
 Requires(pre,preun): coreutils, sed
-Recommends: ca-certificates, kmod
-Suggests: bash-completion, e2fsprogs, nftables, qemu-img, xfsprogs
+Recommends: ca-certificates, kmod, xfsprogs
+Suggests: bash-completion, cryptsetup, e2fsprogs, nftables, qemu-img
 
 %description
 Ublk keeps a volume as raw images on several hosts, so that a filesystem,

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Microsoft.Extensions.Logging;
+using Ublk.Cli.Disk;
 using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
@@ -87,7 +88,9 @@ internal static class CsiCommands
             var formation = new ClusterFormation(
                 parse.GetValue(secret)!, parse.GetValue(node)!, parse.GetValue(address)!,
                 parse.GetValue(domain)!);
-            return DaemonSupervisor.RunAsync(formation, daemon, logs, TimeProvider.System, ending);
+            TimeProvider time = TimeProvider.System;
+            return new PodDisk(logs.CreateLogger("qublk"), time).RunAsync(
+                () => DaemonSupervisor.RunAsync(formation, daemon, logs, time, ending), daemon, ending);
         });
 
         static Option<string> Required(string name, string value, string help) =>

@@ -14,7 +14,7 @@ internal sealed class DiskCommands(CompletionNames names)
     public Command Build() =>
         new Command("disk", "Manage the disks that hold replicas")
         {
-            Add(), List(), Drain(), Remove(),
+            DiskAddCommand.Build(), List(), Drain(), Remove(),
         }.AsksDaemon();
 
     /// <summary>A disk's state in a few words.</summary>
@@ -22,68 +22,26 @@ internal sealed class DiskCommands(CompletionNames names)
         (disk.State is { } state ? ValueWords.Of(state) : "unknown") + (disk.IsDraining ? ", draining" : "") +
         (IsInMemory(disk) ? ", in memory" : "");
 
-    private static bool IsInMemory(DiskView disk) =>
+    public static bool IsInMemory(DiskView disk) =>
         disk.Findings?.Contains(DiskProbe.InMemory, StringComparison.Ordinal) == true;
 
-    private static Command Add()
+    /// <summary>Begins a drain, and follows it.</summary>
+    /// <param name="isChanged">Whether the command has changed something else.</param>
+    public static async Task<int> DrainAsync(
+        AdminSession session, string owner, string disk, DrainRequest request, bool isChanged = false)
     {
-        var path = new Argument<string>("PATH")
+        DiskView? before = (await DisksOfAsync(session, owner)).FirstOrDefault(one => one.Name == disk);
+        JobView job =
+            await session.Cluster.CallAsync(DiskApi.DrainDisk.For(owner, disk), request, session.Ended);
+        int code =
+            await session.FollowAsync(job, isChanged || before is not { IsDraining: true, Replicas: 0 });
+        if (code != 0 && !session.Output.IsJson && before?.Path is { } path)
         {
-            Description = "A directory on a filesystem of its own; or a blank device, which gets XFS and a " +
-                "line in /etc/fstab",
-        };
-        var name =
-            new Option<string?>("--name") { Description = "Name of the disk (default: the last part of " +
-                "PATH)" };
-        var diskClass = new Option<string?>("--class")
-        {
-            Description = "Class of the disk, such as nvme, for 'volume create --class'; or none",
-            HelpName = "NAME",
-        };
-        var mount = new Option<string?>("--mount-at")
-        {
-            Description = $"Where a device is mounted (default: {BlankDevice.MountRoot}/NAME)",
-            HelpName = "DIR",
-        };
-        return new Verb("add", "Add a disk to this node",
-            "If the node has the disk already, the command sets its class and ends its drain.",
-            examples: ["disk add /mnt/nvme1 --class nvme"])
-        {
-            path, name, diskClass, mount,
-        }.Changes(session => AddAsync(session, session.Value(mount), new DiskRequest
-        {
-            Path = session.Value(path) is { Length: > 0 } given ? Path.GetFullPath(given) : "",
-            Name = session.Value(name),
-            Class = session.Value(diskClass)?.ToLowerInvariant() switch { "none" => "", var other => other },
-        }));
-    }
-
-    private static async Task<int> AddAsync(AdminSession session, string? mount, DiskRequest request)
-    {
-        request = DiskRequest.Checked(request);
-        IReadOnlyList<DiskView> before = await DisksOfAsync(session, node: null);
-        if (!session.Cluster.IsRemote && BlankDevice.At(request.Path, session.Context.Time) is { } device)
-        {
-            request = await device.PrepareAsync(session, request, mount, before);
-        }
-        else if (mount is not null)
-        {
-            throw RequestRules.Wrong($"--mount-at needs a block device, and {request.Path} is none");
+            session.Output.Remark($"qublk: disk {disk} is still draining, and takes no new replicas; " +
+                $"to undo that, on node {owner}: qublk disk add {path}");
         }
 
-        DiskView disk = await session.Cluster.CallAsync(DiskApi.AddDisk, request, session.Ended);
-        if (IsInMemory(disk))
-        {
-            session.Output.Remark($"warning: {disk.Title()} is in memory, so a reboot loses its replicas. " +
-                $"Unless this is a test, remove it: qublk disk remove {disk.Name} --node {disk.Node}");
-        }
-
-        bool isChanged =
-            !before.Any(one => (one.Name, one.Class, one.IsDraining) == (disk.Name, disk.Class, false));
-        return session.Answer(isChanged, disk, AdminJson.Default.DiskView, (_, output) => output.Say(
-            $"node {disk.Node} stores replicas on disk {disk.Name} at {disk.Path}" +
-            (disk.Class is null ? "" : $", of class {disk.Class}") +
-            (disk.Findings is null ? "" : $"\n{disk.Findings}")));
+        return code;
     }
 
     private Command List()
@@ -107,23 +65,9 @@ internal sealed class DiskCommands(CompletionNames names)
             examples: ["disk drain nvme1 --node beta"])
         {
             name, node, AdminVerb.DropSnapshots,
-        }.Changes(async session =>
-        {
-            (string owner, string disk) =
-                (await OwnerAsync(session, session.Value(node)), session.Value(name));
-            DiskView? before = (await DisksOfAsync(session, owner)).FirstOrDefault(one => one.Name == disk);
-            JobView job = await session.Cluster.CallAsync(
-                DiskApi.DrainDisk.For(owner, disk), new(session.Value(AdminVerb.DropSnapshots)),
-                session.Ended);
-            int code = await session.FollowAsync(job, before is not { IsDraining: true, Replicas: 0 });
-            if (code != 0 && !session.Output.IsJson && before?.Path is { } path)
-            {
-                session.Output.Remark($"qublk: disk {disk} is still draining, and takes no new replicas; " +
-                    $"to undo that, on node {owner}: qublk disk add {path}");
-            }
-
-            return code;
-        });
+        }.Changes(async session => await DrainAsync(
+            session, await OwnerAsync(session, session.Value(node)), session.Value(name),
+            new(session.Value(AdminVerb.DropSnapshots))));
     }
 
     private Command Remove()
@@ -154,7 +98,7 @@ internal sealed class DiskCommands(CompletionNames names)
         (session.Cluster.IsRemote ? throw RequestRules.Wrong("name the disk's node with --node")
             : await session.OwnNodeAsync());
 
-    private static async Task<IReadOnlyList<DiskView>> DisksOfAsync(AdminSession session, string? node) =>
+    public static async Task<IReadOnlyList<DiskView>> DisksOfAsync(AdminSession session, string? node) =>
         DisksOf(await session.Cluster.CallAsync(
             NodeApi.Node.For(node ?? await session.OwnNodeAsync()), session.Ended));
 

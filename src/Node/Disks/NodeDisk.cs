@@ -168,7 +168,8 @@ internal sealed class NodeDisk(string name, string folder, bool isFirst, bool is
         }
         catch (DirectoryNotFoundException)
         {
-            return new(DiskState.Missing, $"{folder} does not exist; is its disk mounted?");
+            return new(DiskState.Missing, BootTable.LockAt(Path.GetDirectoryName(folder)!) ??
+                $"{folder} does not exist; is its disk mounted?");
         }
         catch (UnauthorizedAccessException refusal)
         {

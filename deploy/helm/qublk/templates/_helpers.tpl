@@ -40,6 +40,7 @@ subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.root.Releas
 {{- end }}
 
 {{- define "qublk.daemonPod" -}}
+{{- $file := .Values.daemon.diskFile | default dict -}}
 {{ include "qublk.placement" . }}
 serviceAccountName: {{ .Release.Name }}-daemon
 # At a shutdown of the node, the kubelet stops pods of this class last.
@@ -64,6 +65,9 @@ containers:
       {{- if .Values.monitoring.serviceMonitor }}
       - {name: QUBLK_WEB, value: $(QUBLK_ADDRESS)}
       {{- end }}
+      {{- if $file.size }}
+      - {name: DISK_FILE_SIZE, value: {{ quote $file.size }}}
+      {{- end }}
       {{- range $name, $value := .Values.daemon.settings }}
       - {name: QUBLK_{{ $name | upper | replace "-" "_" }}, value: {{ toString $value | quote }}}
       {{- end }}
@@ -77,6 +81,9 @@ containers:
     volumeMounts:
       - {name: run, mountPath: /run/qublk}
       - {name: data, mountPath: /var/lib/qublk}
+      {{- if $file.size }}
+      - {name: disk-file, mountPath: /var/lib/qublk-disks}
+      {{- end }}
       - {name: dev, mountPath: /dev}
       - {name: modules, mountPath: /lib/modules, readOnly: true}
       {{- range $index, $path := .Values.daemon.disks }}
@@ -85,6 +92,9 @@ containers:
 volumes:
   - {name: run, hostPath: {path: {{ quote .Values.runDir }}, type: DirectoryOrCreate}}
   - {name: data, hostPath: {path: {{ quote .Values.daemon.dataDir }}, type: DirectoryOrCreate}}
+  {{- if $file.size }}
+  - {name: disk-file, hostPath: {path: {{ $file.dir | default "/var/lib/qublk-disks" | quote }}, type: DirectoryOrCreate}}
+  {{- end }}
   - {name: dev, hostPath: {path: /dev}}
   - {name: modules, hostPath: {path: {{ quote .Values.daemon.modulesDir }}}}
   {{- range $index, $path := .Values.daemon.disks }}

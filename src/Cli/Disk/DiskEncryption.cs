@@ -1,0 +1,109 @@
+using System.Security.Cryptography;
+using System.Text;
+using Ublk.Common;
+using Ublk.Node.Disks;
+
+namespace Ublk.Cli.Disk;
+
+/// <summary>The LUKS2 layer of a disk, with its key and its line in crypttab.</summary>
+/// <param name="line">Its line in crypttab; null if it has none yet.</param>
+/// <param name="givenKey">The key file that the operator has named.</param>
+internal sealed class DiskEncryption(string disk, string[]? line, string? givenKey, DiskPrograms programs)
+{
+    private const string KeyDirectory = "/etc/cryptsetup-keys.d";
+    private const string Generator = "/lib/systemd/system-generators/systemd-cryptsetup-generator";
+    private const int KeyDigits = 64;
+
+    // The mappings of Kubernetes' volumes begin with "qublk-".
+    private string Name => line?[0] ?? $"qublk_{disk}";
+
+    /// <summary>The device with the plain text.</summary>
+    public string Device => BootTable.MapperDirectory + Name;
+
+    private string? KeyFile =>
+        givenKey ?? (line is null ? $"{KeyDirectory}/{Name}.key" : BootTable.KeyFileIn(line));
+
+    // Without a key file, cryptsetup tries the header's tokens, such as that of a TPM.
+    private string[] KeyOptions => File.Exists(KeyFile) ? [$"--key-file={KeyFile}"] : [];
+
+    /// <summary>Refuses a disk that could not be unlocked, now or at a boot.</summary>
+    public void RequirePossible(bool isNew)
+    {
+        if (DiskSetup.HasSystemd && !File.Exists(Generator))
+        {
+            throw DiskSetup.Refusal(
+                "this host cannot unlock a disk at its boot", "install the package systemd-cryptsetup");
+        }
+
+        if (line is null &&
+            (BootTable.Crypttab.LineOf(0, Name) is not null || (isNew && Path.Exists(Device))))
+        {
+            throw DiskSetup.Refusal(
+                $"{Device} exists, or has a line in {BootTable.Crypttab.FilePath}", "choose another --name");
+        }
+
+        bool isNeeded = isNew ? givenKey is not null : line is null || !Path.Exists(Device);
+        if (isNeeded && KeyFile is { } key && new FileInfo(key) is not { Exists: true, Length: > 0 })
+        {
+            throw new CommandException(ExitCode.NotFound,
+                $"nothing was changed: the key file {key} is missing or empty",
+                "put the disk's key there, or name its file with --key-file");
+        }
+    }
+
+    /// <summary>Writes the header, with a new key unless the key file exists.</summary>
+    public async Task FormatAsync(string path, Output output)
+    {
+        _ = await programs.RunAsync("cryptsetup", "--version");
+        BootTable.Crypttab.RequireWritable();
+        string[] derivation = [];
+        if (!File.Exists(KeyFile))
+        {
+            _ = Directory.CreateDirectory(KeyDirectory);
+            string key = RandomNumberGenerator.GetHexString(KeyDigits);
+            DurableFile.Replace(KeyFile!, Encoding.ASCII.GetBytes(key), UnixFileMode.UserRead);
+
+            // Nobody can guess this key, so a slow derivation would only cost each boot time and memory.
+            derivation = ["--pbkdf=pbkdf2", "--pbkdf-force-iterations=1000"];
+        }
+
+        // With larger sectors, volumes of 512-byte blocks would have no direct I/O.
+        _ = await programs.RunAsync("cryptsetup",
+        [
+            "luksFormat", "--batch-mode", "--type=luks2", "--sector-size=512",
+            $"--label={DiskSignature.UnfinishedLabel}", .. derivation, .. KeyOptions, path,
+        ]);
+        output.Remark($"qublk: keep a copy of the key {KeyFile} away from this host; without the key, " +
+            $"nobody can read disk {disk}");
+    }
+
+    /// <summary>Unlocks it, and makes its filesystem if it never had one.</summary>
+    /// <param name="raw">The device with the header.</param>
+    public async Task OpenAsync(string raw, DiskSignature header)
+    {
+        if (DiskDevice.At(Device) is not { } open)
+        {
+            _ = await programs.RunAsync("cryptsetup", ["open", .. KeyOptions, raw, Name]);
+        }
+        else if (!DiskDevice.At(raw)!.IsHeldBy(open))
+        {
+            throw DiskSetup.Refusal(
+                $"{Device} belongs to another device", $"see which: cryptsetup status {Name}");
+        }
+
+        // Only the label decides this: a filesystem that is not recognised may just be damaged.
+        if (header.Label == DiskSignature.UnfinishedLabel)
+        {
+            await programs.MakeXfsAsync(Device, ["-f", .. DiskSetup.LayeredXfs]);
+            _ = await programs.RunAsync("cryptsetup", "config", $"--label={DiskSignature.OwnLabel}", raw);
+        }
+
+        // Without "headless", a missing key would keep the daemon waiting for a passphrase.
+        if (line is null)
+        {
+            BootTable.Crypttab.Append($"{Name} UUID={header.Uuid} {KeyFile} luks,nofail,headless=true");
+        }
+    }
+
+    public Task GrowAsync() => programs.RunAsync("cryptsetup", ["resize", .. KeyOptions, Name]);
+}
