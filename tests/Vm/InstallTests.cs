@@ -17,7 +17,7 @@ public sealed class InstallTests : IDisposable
     public async Task ThePageLeadsFromEmptyHostsToAMountedVolumeThroughAnUpgradeAndBack()
     {
         await Task.WhenAll(PackageAsync(Older), PackageAsync(Newer));
-        await _lab.BootAsync(["alpha", "beta", "gamma"], "lvm2");
+        await _lab.BootAsync(["alpha", "beta", "gamma"], "lvm2,xfsprogs");
         (InstallHost alpha, InstallHost beta, InstallHost gamma) =
             (_lab.Hosts[0], _lab.Hosts[1], _lab.Hosts[2]);
 
@@ -25,6 +25,7 @@ public sealed class InstallTests : IDisposable
         await _lab.FollowAsync("1. Install the package");
         await _lab.FollowAsync("Hosts with LVM");
         await _lab.FollowAsync("2. Form the cluster");
+        await _lab.FollowAsync("Make snapshots instant");
         await _lab.FollowAsync("3. Create a volume");
         await _lab.FollowAsync("4. Mount it");
         await GuestsDiskIsLeftAloneAsync(alpha);

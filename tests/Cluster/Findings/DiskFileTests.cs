@@ -1,0 +1,185 @@
+using System.Globalization;
+using System.Text.Json;
+using Ublk.Testing;
+using Ublk.Tests.Cluster.Snapshots;
+using Ublk.Tests.Cluster.Standbys;
+using Ublk.Uring;
+using Ublk.Uring.Native;
+using Xunit;
+
+namespace Ublk.Tests.Cluster.Findings;
+
+/// <summary>A disk in a file on ext4. The scenario disk-files has boots, power cuts and encryption.</summary>
+[Collection(nameof(Alone))] // No other test may get a loop device before it has its discards back.
+public sealed class DiskFileTests
+{
+    public DiskFileTests() => Assert.SkipUnless(Signals.IsRoot, "loop devices need root");
+
+    [Fact]
+    public Task ItTakesOverTheReplicasAndGrowsInUseAndOutlastsAFullHost() => OnExt4Async(async host =>
+    {
+        TestNode alpha = host.Node;
+        await alpha.ServeAsync("db");
+        await alpha.ServeAsync("web");
+        byte[] bytes = await alpha.FillAsync("web", 2, seed: 1);
+        await alpha.DoAsync("snapshot", "create", "web", "--name", "old");
+        await alpha.FillAsync("web", 2, seed: 2);
+        await using BlockLoad load = await BlockLoad.StartAsync(alpha.SocketOf("db"), "db");
+        await File.WriteAllTextAsync($"{host.Image}.qublk-unfinished", "of an interrupted command");
+        Assert.True(await host.ChangesAsync("--size", "512M", "--replaces", "host"));
+        Assert.False(await host.ChangesAsync("--size", "512M", "--replaces", "host"));
+        await alpha.DoAsync("disk", "remove", "host");
+        AdminRequests.AreSame(bytes, (await alpha.BytesAsync("web@old"))[..bytes.Length]);
+
+        Assert.True(await host.ChangesAsync("--size", "768M"));
+        Assert.InRange(new DriveInfo(host.Mount).TotalSize, 600 << 20, 768 << 20);
+        (await host.AddAsync("--size", "512M")).Refused(6, "cannot shrink");
+        (await host.AddAsync("--encrypt")).Refused(6, "without encryption");
+        (await host.AddAsync("--replaces", "pool")).Refused(2, "cannot replace itself");
+        Assert.Equal("1 512", await host.LoopAsync("DIO,LOG-SEC"));
+
+        Assert.NotEqual(0, (await host.RunAsync("fstrim", host.Mount)).Code);
+        Assert.True(FileFacts.At(host.Image)?.Sectors * 512 >= 768 << 20, "the file has holes");
+        await host.Disk.LeaveAsync(1 << 20);
+        host.Disk.Fill();
+        await alpha.FillAsync("web", 2, seed: 3);
+        await load.GoOnAsync(200);
+        await load.FinishAsync();
+
+        // A host that has forgotten the disk gets it back with its data.
+        await host.ReleaseAsync();
+        File.Delete(host.Fstab);
+        await alpha.StartAsync();
+        Assert.True(await host.ChangesAsync());
+        await TestCluster.UntilInSyncAsync(alpha, "web");
+        AdminRequests.AreSame(bytes, (await alpha.BytesAsync("web@old"))[..bytes.Length]);
+        Assert.Single(await File.ReadAllLinesAsync(host.Fstab), line => line != "");
+    });
+
+    [Fact]
+    public Task ARefusalChangesNothing() => OnExt4Async(async host =>
+    {
+        await host.Node.DoAsync("volume", "create", "db", "--size", "1G");
+        (await host.AddAsync("--size", "1M")).Refused(2, "at least 512 MiB");
+        (await host.AddAsync("--encrypt")).Refused(2, "a file with --size");
+        (await host.AddAsync("--size", "1500M")).Refused(6, "promised to replicas");
+        (await host.AddAsync("--size", "1G", "--replaces", "host")).Refused(6, "at least --size 2G");
+        (await host.AddAsync("--size", "512M", "--replaces", "hots")).Refused(5, "no disk hots");
+        (await host.AddAsync("--size", "512M", "--name", "host")).Refused(6, "has a disk host already");
+        (await host.AddAsync("--size", "512M", "--key-file", host.Image + ".key")).Refused(5, "is missing");
+        await using var memory = new TestDisk($"{host.Mount}-memory");
+        await memory.MountAsync(1);
+        (await (host with { Disk = memory }).AddAsync("--size", "512M")).Refused(6, "is on tmpfs");
+        Assert.Empty(Directory.GetFiles(host.Disk.Mount));
+
+        await File.WriteAllBytesAsync(host.Image, new byte[2 << 20]);
+        (await host.AddAsync("--size", "512M")).Refused(6, "is not a disk");
+        AdminRequests.AreSame(new byte[2 << 20], await File.ReadAllBytesAsync(host.Image));
+        Assert.False(Path.Exists(host.Fstab) || Path.Exists(host.Mount));
+    });
+
+    [Theory]
+    [InlineData("4096")]
+    [InlineData("512")]
+    public Task SnapshotsClonesAndRoundsCostOnlyTheirChanges(string blockBytes) => SmallSites.RunAsync(
+        async (a, b) =>
+        {
+            int mebibytes = Thoroughness.Of(64, 2048), pool = 512 + (6 * mebibytes);
+            await using Host source = new(a), standby = new(b);
+            foreach (Host host in (Host[])[source, standby])
+            {
+                await host.MoveToExt4Async(pool + 2048);
+                Assert.True(await host.ChangesAsync("--size", $"{pool}M", "--replaces", "host"));
+            }
+
+            await a.DoAsync("volume", "create", "db", "--size", $"{mebibytes}M", "--block-size", blockBytes);
+            await a.DoAsync("volume", "attach", "db", "--nbd");
+            await WriteLatency.FillAsync(a, "db", $"--size={mebibytes}M");
+            long free = source.FreeBytes;
+            await a.DoAsync("snapshot", "create", "db", "--name", "full");
+            await a.DoAsync("volume", "create", "clone", "--from", "db@full");
+            Assert.InRange(free - source.FreeBytes, long.MinValue, 16 << 20);
+
+            (await b.FollowAsync(a, "db", "--wait")).Done();
+            long written = await standby.WrittenBytesAsync();
+            await a.FillAsync("db", 1, seed: 1);
+            await b.DoAsync("standby", "set", "db", "--every", "2s");
+            await TwoSites.CaughtUpAsync(b);
+            written = await standby.WrittenBytesAsync() - written;
+            TestContext.Current.TestOutputHelper!.WriteLine($"The round wrote {written >> 10} KiB.");
+            Assert.InRange(written, 1 << 20, 10 << 20);
+        });
+
+    private static async Task OnExt4Async(Func<Host, Task> test)
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await using var host = new Host(cluster.Alpha);
+        await host.MoveToExt4Async(3072);
+        await cluster.GuardAsync(() => test(host));
+    }
+
+    private sealed record Host(TestNode Node) : IAsyncDisposable
+    {
+        public TestDisk Disk { get; init; } = new(Path.GetFullPath($"{Node.Data}/../host"));
+
+        public long FreeBytes => new DriveInfo(Mount).AvailableFreeSpace;
+
+        public string Image => $"{Disk.Mount}/pool.img";
+
+        public string Mount => $"{Disk.Mount}-pool";
+
+        public string Fstab => $"{Disk.Mount}-fstab";
+
+        public Task<Outcome> RunAsync(params string[] command) => Qublk.ProgramAsync(
+            new Dictionary<string, string>(StringComparer.Ordinal)
+            {
+                ["QUBLK_RUN_DIR"] = Node.Run, ["LIBMOUNT_FSTAB"] = Fstab,
+            },
+            command);
+
+        public Task<Outcome> AddAsync(params string[] options) =>
+            RunAsync([.. Qublk.Command, "disk", "add", Image, "--mount-at", Mount, .. options]);
+
+        public async Task<bool> ChangesAsync(params string[] options)
+        {
+            JsonElement result = (await AddAsync([.. options, "--json"])).Done().Json;
+            return result.GetProperty("changed").GetBoolean();
+        }
+
+        public async Task<string> LoopAsync(string columns) =>
+            (await RunAsync("losetup", "-n", "--raw", "-O", columns, "-j", Image)).Done().Output.Trim();
+
+        public async Task<long> WrittenBytesAsync()
+        {
+            await Qublk.ToolAsync("sync", "--file-system", Mount);
+            string counters =
+                await File.ReadAllTextAsync($"/sys/dev/block/{PathStatus.DeviceOf(Mount)}/stat");
+            string sectors = counters.Split(' ', StringSplitOptions.RemoveEmptyEntries)[6];
+            return 512 * long.Parse(sectors, CultureInfo.InvariantCulture);
+        }
+
+        public async Task MoveToExt4Async(int mebibytes)
+        {
+            await Disk.MountExt4Async(mebibytes);
+            await Node.DoAsync("disk", "add", Disk.Mount, "--replaces", "data");
+        }
+
+        public async Task ReleaseAsync()
+        {
+            await Node.KillAsync();
+            if (await LoopAsync("NAME") is { Length: > 0 } loop)
+            {
+                await RunAsync("umount", "--lazy", loop);
+                await Qublk.ToolAsync("losetup", "--detach", loop);
+                await Wait.UntilAsync(async () => await LoopAsync("NAME") == "", () => $"{loop} stays");
+                await Qublk.ToolAsync("python3", $"{Checkout.Root}/eng/lib/renew-loops.py");
+            }
+        }
+
+        public async ValueTask DisposeAsync()
+        {
+            await ReleaseAsync();
+            await Disk.DisposeAsync();
+        }
+    }
+}
