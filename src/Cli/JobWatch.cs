@@ -127,7 +127,7 @@ internal static class JobWatch
 
     private static string Continues(JobView job) => $"the job continues, watch it with 'qublk job {job.Id}'";
 
-    private static void Begun(JobView job, Output output) =>
+    public static void Begun(JobView job, Output output) =>
         output.Say($"job {job.Id} ({job.Title}): {job.Step}; watch it with 'qublk job {job.Id}'");
 
     private static string Line(JobView job) => $"{job.Title}: {job.Step}";

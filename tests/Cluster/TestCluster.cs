@@ -219,11 +219,17 @@ internal sealed class TestCluster : IAsyncDisposable
         await Nodes[node].StartAsync();
     }
 
+    /// <summary>A place for one more disk of a node, with nothing mounted yet.</summary>
+    public TestDisk MountPoint(TestNode node, string name)
+    {
+        _added.Add(new TestDisk(Directory.GetParent(node.Data)!.CreateSubdirectory(name).FullName));
+        return _added[^1];
+    }
+
     /// <summary>Gives a node one more disk, of 256 MiB.</summary>
     public async Task<TestDisk> AddDiskAsync(TestNode node, string name, params string[] options)
     {
-        var disk = new TestDisk(Path.Combine(Path.GetDirectoryName(node.Data)!, name));
-        _added.Add(disk);
+        TestDisk disk = MountPoint(node, name);
         await disk.MountExt4Async(512);
         await node.DoAsync(["disk", "add", disk.Mount, .. options]);
         return disk;

@@ -54,6 +54,23 @@ internal sealed class TestDisk(string mount) : IAsyncDisposable
         _isMounted = true;
     }
 
+    /// <summary>Mounts its ext4 at another place instead.</summary>
+    public async Task MoveToAsync(TestDisk other)
+    {
+        await UnmountAsync();
+        File.Move(mount + ".ext4", other.Mount + ".ext4", overwrite: true);
+        await other.MountAgainAsync();
+    }
+
+    /// <summary>Mounts a copy of the blocks of its ext4 at another place.</summary>
+    public async Task CopyToAsync(TestDisk other)
+    {
+        await FreezeAsync();
+        await RunAsync("cp", "--sparse=always", mount + ".ext4", other.Mount + ".ext4");
+        await ThawAsync();
+        await other.MountAgainAsync();
+    }
+
     /// <summary>Unmounts it lazily: open files go on working.</summary>
     public async Task UnmountAsync()
     {

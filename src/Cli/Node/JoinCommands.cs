@@ -3,6 +3,7 @@ using Ublk.Cli.Backup;
 using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 
@@ -63,8 +64,13 @@ internal sealed class JoinCommands
         var replaces = new Option<string?>("--replaces")
         {
             Description = "Take the place of a node that has lost its disk: its name, failure domain, " +
-                "volumes and replicas, and by default its address",
+                "volumes, replicas and added disks, and by default its address",
             HelpName = "NODE",
+        };
+        var withoutDisks = new Option<bool>("--without-disks")
+        {
+            Description = "With --replaces: give up that node's added disks, and rebuild their replicas in " +
+                "the data directory",
         };
         var witness = new Option<bool>("--witness")
         {
@@ -79,7 +85,8 @@ internal sealed class JoinCommands
                 "node join - --address 10.0.0.3 --witness < token.txt",
             ])
         {
-            token, address, _dataAddress, _name, _domain, replaces, witness, Idempotency.IfNotExists,
+            token, address, _dataAddress, _name, _domain, replaces, withoutDisks, witness,
+            Idempotency.IfNotExists,
         };
         command.Validators.Add(result =>
         {
@@ -92,6 +99,7 @@ internal sealed class JoinCommands
         {
             Token = ReadToken(session, session.Value(token)), Replaces = session.Value(replaces),
             IsWitness = session.Value(witness),
+            WithoutDisks = session.Value(withoutDisks) ? true : null,
         }));
     }
 
@@ -104,7 +112,7 @@ internal sealed class JoinCommands
             if (cluster.Jobs.LastOrDefault(job => job.Title == ReplaceNode.TitleOf(node.Name)) is { } job)
             {
                 await ScheduleNotice.TellAsync(session, node.Name);
-                return await session.FollowAsync(job, isNew, limit => SettleAsync(session, limit, node));
+                return await FollowAsync(session, job, node, isNew);
             }
 
             if (isNew)
@@ -128,6 +136,25 @@ internal sealed class JoinCommands
                 ? "the first node of a new cluster; to add nodes, create a token with 'qublk token create'"
                 : $"node {view.Id} of the cluster{(isNew ? "" : " already")}" +
                 (view.IsWitness ? ", as a witness" : ""))));
+    }
+
+    // The job may need the disks, so the operator gets the prompt back to add them.
+    private static async Task<int> FollowAsync(AdminSession session, JobView job, NodeView node, bool isNew)
+    {
+        DiskView[] awaited = [.. node.AllDisks().Where(disk => disk.AwaitsAdoption == true)];
+        foreach (DiskView disk in awaited)
+        {
+            session.Output.Remark(
+                $"qublk: disk {disk.Name} has {Phrase.Count(disk.Replicas, "replica")}; mount it, then " +
+                $"run: {OperatorCommand.AddDisk(disk).Line}");
+            session.Output.Remark("qublk: if it is lost, add a new disk under another name, then run: " +
+                $"qublk disk drain {disk.Name}");
+        }
+
+        using var wait = new CommandWait(session);
+        return awaited.Length > 0 && !wait.IsFull && job.Stage == JobStage.Running
+            ? session.Answer(isNew, job, AdminJson.Default.JobView, JobWatch.Begun)
+            : await session.FollowAsync(job, isNew, limit => SettleAsync(session, limit, node));
     }
 
     private static async Task<NodeView> SettleAsync(AdminSession session, CommandWait wait, NodeView node)

@@ -36,6 +36,9 @@ internal sealed record DiskView
     /// <summary>Whether it gets no new replicas, and those that it has are to move.</summary>
     public bool IsDraining { get; init; }
 
+    /// <summary>True for a disk of a replaced node that was not added again yet; otherwise absent.</summary>
+    public bool? AwaitsAdoption { get; init; }
+
     /// <summary>Whether it works; null while its node does not answer.</summary>
     public DiskState? State { get; init; }
 

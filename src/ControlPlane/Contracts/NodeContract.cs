@@ -18,6 +18,9 @@ internal sealed record NodeRequest
     /// <summary>The lost node whose name, domain and replicas it takes over; null for none.</summary>
     public string? Replaces { get; init; }
 
+    /// <summary>True if that node's added disks are lost too, so that all its replicas are rebuilt.</summary>
+    public bool? WithoutDisks { get; init; }
+
     /// <summary>Whether it joins as a witness. A node that replaces a witness is one anyway.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsWitness { get; init; }
@@ -124,6 +127,9 @@ internal sealed record NodeView
 
     /// <summary>Its disks; may be null if it has only its data directory.</summary>
     public IReadOnlyList<DiskView>? Disks { get; init; }
+
+    /// <summary>Whether another node has taken its place, so that it never returns.</summary>
+    public bool IsReplaced() => Name == ReplaceNode.NameOf(Id);
 
     /// <summary>Its disks, also if it does not tell them apart.</summary>
     public IReadOnlyList<DiskView> AllDisks() => Disks ??

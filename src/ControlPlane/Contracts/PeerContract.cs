@@ -323,6 +323,9 @@ internal sealed record PeerJoinRequest(
     /// <summary>Whether it replaces the node of that name; an empty address then means that node's.</summary>
     public bool Replaces { get; init; }
 
+    /// <inheritdoc cref="NodeRequest.WithoutDisks"/>
+    public bool? WithoutDisks { get; init; }
+
     /// <summary>Whether it joins as a witness; an older program would ignore this.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsWitness { get; init; }

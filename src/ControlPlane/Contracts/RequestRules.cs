@@ -52,6 +52,11 @@ internal static class RequestRules
         }
 
         Refuse("domain", ClusterRules.ProblemOfDomain(request.Domain));
+        if (request is { WithoutDisks: true, Replaces: null })
+        {
+            throw Wrong("--without-disks needs --replaces");
+        }
+
         if (request.Replaces is { } lost && (request.Token is null || Node(lost) != (request.Name ?? lost)))
         {
             throw Wrong("replaces: the new node joins with a token, and takes the name of the lost one");

@@ -138,6 +138,12 @@ internal static class AttachmentCauses
                 $"{s.AttachedNode} is only disconnected, it is fenced and I/O on its device fails.",
                 OperatorCommand.TakeOver(s.Volume, target, s.Facts.Record.Attachment));
         }
+        else if (s.Node(s.AttachedNode)?.IsReplaced() == true)
+        {
+            yield return Findings.Of(FindingCode.AttachedSilent, Severity.Critical,
+                what + "That node was replaced, but a takeover is unsafe or impossible now: " +
+                $"{WhyNoTakeOver(s)}.", OperatorCommand.Show(s.Volume));
+        }
         else
         {
             string why = WhyNoTakeOver(s);

@@ -28,7 +28,7 @@ internal static class ClusterCauses
                 $"the cluster's metadata has no leader: {who}. If volume {s.Volume} is served, I/O " +
                 $"continues, but it cannot be attached, moved or changed without a leader. {mend} This " +
                 "report is based on this node's copy of the metadata and may be out of date.",
-                silent.Count == 0 ? OperatorCommand.Status : OperatorCommand.StartDaemon(silent[0].Name));
+                OperatorCommand.StartOneOf(silent));
         }
     }
 
@@ -52,7 +52,7 @@ internal static class ClusterCauses
                 $"only {voters - silent.Count} of {voters} metadata voters answer: if one more fails, the " +
                 $"metadata cannot be changed and volume {s.Volume} cannot be attached elsewhere. " +
                 $"Unreachable: {Phrase.And(silent.Select(NodeTitle.Of))}.",
-                OperatorCommand.StartDaemon(silent[0].Name));
+                OperatorCommand.StartOneOf(silent));
         }
     }
 
@@ -68,7 +68,8 @@ internal static class ClusterCauses
                 OperatorCommand.ListNodes));
 
     private static IEnumerable<Finding> DiskUnwritable(VolumeSituation s) =>
-        WithReplicas(s).Where(at => at.Disk.Problem is not null).Select(at => Findings.Of(
+        WithReplicas(s).Where(at => at.Disk is { Problem: not null, AwaitsAdoption: null })
+        .Select(at => Findings.Of(
             FindingCode.DiskUnwritable, Severity.Warning,
             $"{at.Disk.Title()}, which has replica {at.Replica.Id} of volume {s.Volume}, " +
             $"takes no new files{Phrase.InParentheses(at.Disk.Problem)}. It gets no new " +

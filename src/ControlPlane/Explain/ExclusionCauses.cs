@@ -143,7 +143,12 @@ internal static class ExclusionCauses
     /// <summary>The next step that brings an excluded replica back.</summary>
     public static Advice CommandFor(VolumeSituation s, ReplicaStanding replica)
     {
-        if (replica.NodeView?.MaintenanceSince is not null)
+        if (replica.AwaitsAdoption)
+        {
+            return OperatorCommand.AddDisk(replica.Disk!);
+        }
+
+        if (replica.NodeView?.MaintenanceSince is not null || replica.IsNodeReplaced)
         {
             return OperatorCommand.ShowNode(replica.Node);
         }
@@ -198,7 +203,7 @@ internal static class ExclusionCauses
                 $"{Phrase.And(silent.Select(NodeTitle.Of))} {(silent.Length == 1 ? "does" : "do")} not " +
                 "answer, so the metadata would have no majority to let it go on without a replica. I/O is " +
                 $"not affected now. Start the daemon on node {silent[0].Name}, and stop no other node.",
-                OperatorCommand.StartDaemon(silent[0].Name));
+                OperatorCommand.StartOneOf(silent));
         }
     }
 

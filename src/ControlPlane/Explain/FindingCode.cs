@@ -221,7 +221,8 @@ internal static partial class FindingCode
     /// </summary>
     /// <remarks>
     /// Mount the disk. If the file is lost, run <c>qublk volume replace-replica VOLUME REPLICA</c>, but only
-    /// if the finding says that it can be replaced.
+    /// if the finding says that it can be replaced. If the disk has a new path, or its node was replaced,
+    /// run <c>qublk disk add PATH</c>.
     /// </remarks>
     public const string ReplicaFileMissing = "replica-file-missing";
 

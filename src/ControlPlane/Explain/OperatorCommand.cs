@@ -1,3 +1,4 @@
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using static Ublk.Uring.ShellWord;
 
@@ -20,11 +21,16 @@ internal static class OperatorCommand
 
     public static Advice StartDaemon(string node) => new("systemctl start qublk", node);
 
+    public static Advice StartOneOf(IEnumerable<NodeView> silent) =>
+        silent.FirstOrDefault(node => !node.IsReplaced()) is { } first ? StartDaemon(first.Name) : Status;
+
     public static Advice RestartDaemon(string node) => new("systemctl restart qublk", node);
 
     public static Advice Journal(string node) => new("journalctl -u qublk", node);
 
     public static Advice ShowNode(string node) => new($"qublk node show {node}");
+
+    public static Advice AddDisk(DiskView disk) => new($"qublk disk add {Quote(disk.Path!)}", disk.Node);
 
     public static Advice Clean(string node) => new($"qublk node clean {node}");
 

@@ -12,7 +12,7 @@ internal static class ReplicaCauses
 
     // Root causes come first: an unreachable node also explains why its replica is not open.
     private static readonly ReplicaCause[] s_causes =
-        [NodeSilent, Missing, DiskFailed, NoSpace, StoreDamaged, Wrong, Closed];
+        [NodeReplaced, NodeSilent, NotAdopted, Missing, DiskFailed, NoSpace, StoreDamaged, Wrong, Closed];
 
     // For an excluded replica, ExclusionCauses tells how far it has come.
     private static readonly ReplicaCause[] s_stages =
@@ -26,6 +26,31 @@ internal static class ReplicaCauses
         : s.Replicas.Select(replica => s_causes.Concat(replica.IsExcluded ? [] : s_stages)
             .Select(cause => cause(s, replica)).FirstOrDefault(finding => finding is not null))
             .OfType<Finding>();
+
+    private static Finding? NodeReplaced(VolumeSituation s, ReplicaStanding replica)
+    {
+        if (!replica.IsNodeReplaced)
+        {
+            return null;
+        }
+
+        string what = $"{Of(s, replica)} never returns, because another node has replaced that one; " +
+            $"{ReplicaRemedy.Meanwhile(s, replica)}. ";
+        return s.ReplacementOf(replica) == Replacement.Safe
+            ? Bad(FindingCode.ReplicaNodeSilent, replica,
+                what + "Unless a job is rebuilding it, drain the old node.",
+                OperatorCommand.Drain(replica.Node))
+            : Bad(FindingCode.ReplicaNodeSilent, replica,
+                what + "It can be rebuilt only from other replicas. If there are none, restore a backup, " +
+                "and delete this volume; the old node can then be removed.", OperatorCommand.Show(s.Volume));
+    }
+
+    private static Finding? NotAdopted(VolumeSituation s, ReplicaStanding replica) =>
+        !replica.AwaitsAdoption ? null : Bad(FindingCode.ReplicaFileMissing, replica,
+            $"{Of(s, replica)} is on disk {replica.Disk!.Name}, which has not been added since that node " +
+            $"was replaced; {ReplicaRemedy.Meanwhile(s, replica)}. Mount the disk and add it; the replica " +
+            "then resyncs what it has missed. If the disk is lost, replace it as docs/operate/disks.md " +
+            "describes.", OperatorCommand.AddDisk(replica.Disk));
 
     private static Finding? NodeSilent(VolumeSituation s, ReplicaStanding replica)
     {

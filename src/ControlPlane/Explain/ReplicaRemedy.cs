@@ -1,3 +1,5 @@
+using Ublk.ControlPlane.Metadata;
+
 namespace Ublk.ControlPlane.Explain;
 
 /// <summary>The remedy for a replica that does not recover automatically.</summary>
@@ -51,7 +53,7 @@ internal static class ReplicaRemedy
 
     /// <summary>A space and what to do if a silent node stays away; empty if nothing is safe.</summary>
     public static string IfNodeIsLost(VolumeSituation s, ReplicaStanding replica) =>
-        s.ReplacementOf(replica) != Replacement.Safe ? ""
+        s.ReplacementOf(replica) != Replacement.Safe ? IfDiskIsLeft(replica)
         : " If the node never returns, the other replicas have every acknowledged write: " +
             (s.HasSpareNode ? "" : "once another node has joined, ") +
             $"{OperatorCommand.Replace(s.Volume, replica.Id)} replaces this one. If the host has lost its " +
@@ -83,6 +85,11 @@ internal static class ReplicaRemedy
 
         return s.CanServe ? $"until it is back in sync, {Outlook.Meanwhile(s)}" : Outlook.Meanwhile(s);
     }
+
+    private static string IfDiskIsLeft(ReplicaStanding replica) =>
+        replica.Disk is not { Name: not DiskRecord.FirstName } disk ? ""
+            : $" If the host has lost its data directory but disk {disk.Name} is intact, run " +
+                $"{OperatorCommand.JoinInPlaceOf(replica.Node)} there, and add that disk again.";
 
     private static string TooFew(VolumeSituation s, ReplicaStanding replica) =>
         s.Deciding.Any(other => other != replica)

@@ -66,6 +66,12 @@ internal sealed class ReplicaStanding
     /// <summary>Whether its node is reachable from the queried node.</summary>
     public bool IsNodeReachable => NodeView is { IsReachable: true, Standing: not NodeStanding.Removed };
 
+    /// <summary>Whether it was lost with a node that another has replaced.</summary>
+    public bool IsNodeReplaced => NodeView?.IsReplaced() == true;
+
+    /// <summary>Whether it returns when its disk is added to the node that has inherited it.</summary>
+    public bool AwaitsAdoption => IsNodeReachable && Disk is { AwaitsAdoption: true };
+
     public bool IsInSync => _stage == ReplicaStage.InSync;
 
     public bool IsResyncing => _stage == ReplicaStage.Resyncing;

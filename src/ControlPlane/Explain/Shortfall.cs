@@ -36,6 +36,11 @@ internal static class Shortfall
         VolumeSituation situation, ReplicaStanding? except = null) =>
         situation.FirstToReturn(except) switch
         {
+            { AwaitsAdoption: true, Disk: { } disk } => (
+                $"mount and add {disk.Title()} first", OperatorCommand.AddDisk(disk)),
+            { IsNodeReplaced: true } first => (
+                $"{first.Label} never returns, because that node was replaced",
+                OperatorCommand.Show(situation.Volume)),
             { IsNodeReachable: false } first => ($"bring back node {first.Node} first: start its daemon",
                 OperatorCommand.StartDaemon(first.Node)),
             { IsOpen: true } first => (

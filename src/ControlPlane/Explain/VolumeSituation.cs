@@ -199,7 +199,7 @@ internal sealed class VolumeSituation
     public ReplicaStanding? FirstToReturn(ReplicaStanding? except = null) => Deciding
         .Where(replica => replica != except &&
             !(Phase == VolumePhase.Serving ? replica.IsInSync : replica.CanAnswer))
-        .OrderBy(ReturnRank)
+        .OrderBy(replica => replica.IsNodeReplaced).ThenBy(ReturnRank)
         .FirstOrDefault();
 
     private static int ReturnRank(ReplicaStanding replica)

@@ -345,8 +345,15 @@ internal sealed record AcceptLoss(string Volume, ulong Version, IReadOnlyList<ui
 /// <param name="Steps">The steps of the job; those without a node get the new one.</param>
 internal sealed record ReplaceNode(AdmitNode Admit, IReadOnlyList<JobStep> Steps) : ClusterCommand
 {
+    /// <summary>Whether the new node gets the old one's disks, with all that the added ones hold.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool InheritsDisks { get; init; }
+
     /// <summary>The title of the job.</summary>
     public static string TitleOf(string node) => $"replacement of node {node}";
+
+    /// <summary>The name that the old node has afterwards.</summary>
+    public static string NameOf(uint old) => $"replaced-{old}";
 }
 
 /// <summary>Adds a login. Requires <see cref="ClusterRules.LoginsLevel"/>.</summary>

@@ -17,8 +17,8 @@ internal static partial class ClusterMachine
 
         // A volume that is being deleted holds nothing up: its files stay on the removed disk.
         NodeRecord node = state.Node(set.Node)!;
-        foreach (DiskRecord gone in node.Disks.Where(
-            disk => !set.Disks.Any(kept => (kept.Name, kept.Path) == (disk.Name, disk.Path))))
+        foreach (DiskRecord gone in node.Disks.Where(disk => !set.Disks.Any(
+            kept => kept.Name == disk.Name && (kept.Path == disk.Path || kept.Name == set.Moved))))
         {
             if (state.Volumes.FirstOrDefault(volume => volume.Standing != VolumeStanding.Deleting &&
                 volume.Replicas.Any(replica => replica.IsOn(node.Id, gone.Name))) is { } holder)

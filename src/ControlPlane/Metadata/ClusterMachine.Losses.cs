@@ -77,8 +77,8 @@ internal static partial class ClusterMachine
 
         NodeRecord retired = old with
         {
-            Name = $"replaced-{old.Id}", Keys = [], Standing = NodeStanding.Draining, Maintenance = null,
-            Version = state.Revision + 1,
+            Name = ReplaceNode.NameOf(old.Id), Keys = [], Standing = NodeStanding.Draining,
+            Maintenance = null, Version = state.Revision + 1,
         };
         Change admitted = Apply(
             state with { Nodes = [.. state.Nodes.Select(node => node.Id == old.Id ? retired : node)] },
@@ -88,12 +88,18 @@ internal static partial class ClusterMachine
             .. replace.Steps.Select(step => step with { Node = step.Node ?? admitted.Number }),
             new JobStep(JobStepKind.RemoveNode, "") { Node = old.Id },
         ];
-        return admitted.State is not { } after ? admitted : admitted with
+        if (admitted.State is not { } after)
         {
-            State = WithJob(after, new JobRecord(old.Name, ReplaceNode.TitleOf(old.Name), steps)
-            {
-                BeganAtMs = admit.NowMs, Result = $"node {old.Name} has taken the place of the lost node",
-            }),
+            return admitted;
+        }
+
+        after = WithJob(after, new JobRecord(old.Name, ReplaceNode.TitleOf(old.Name), steps)
+        {
+            BeganAtMs = admit.NowMs, Result = $"node {old.Name} has taken the place of the lost node",
+        });
+        return admitted with
+        {
+            State = replace.InheritsDisks ? new DiskInheritance(after, old, admitted.Number).Apply() : after,
         };
     }
 }

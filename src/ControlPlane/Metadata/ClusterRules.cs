@@ -29,7 +29,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = ScaleLevel;
+    public const int Level = AdoptionLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -75,6 +75,9 @@ internal static class ClusterRules
 
     /// <summary>Level of <see cref="FailOverVolumes"/>, and of heartbeats that omit volumes.</summary>
     public const int ScaleLevel = 15;
+
+    /// <summary>Level of <see cref="ReplaceNode.InheritsDisks"/> and <see cref="SetDisks.Moved"/>.</summary>
+    public const int AdoptionLevel = 16;
 
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;

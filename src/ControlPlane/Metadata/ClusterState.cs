@@ -108,6 +108,9 @@ internal sealed record NodeRecord
     [JsonPropertyName("disks")]
     public IReadOnlyList<DiskRecord>? StoredDisks { get; init; }
 
+    /// <summary>The replaced node whose disks it has inherited; null for none.</summary>
+    public uint? Predecessor { get; init; }
+
     /// <summary>Its planned absence, during which it is never active; null for none.</summary>
     public MaintenanceRecord? Maintenance { get; init; }
 

@@ -33,6 +33,7 @@ internal static class CommandLevels
     /// </summary>
     public static int? Listed(ClusterCommand command) => command switch
     {
+        ReplaceNode { InheritsDisks: true } or SetDisks { Moved: not null } => ClusterRules.AdoptionLevel,
         FailOverVolumes => ClusterRules.ScaleLevel,
         ReportDamage or RecordRestore or AcceptLoss { Unfinished: not null } => ClusterRules.SafeguardsLevel,
         BeginRollback { Volumes: { } parts } when parts.Any(part => part is { Restore.IsFull: true }) =>

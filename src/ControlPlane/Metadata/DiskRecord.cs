@@ -21,6 +21,10 @@ internal sealed record DiskRecord(string Name, string? Path)
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsDraining { get; init; }
 
+    /// <summary>Whether it was inherited from a replaced node, and not added since.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool AwaitsAdoption { get; init; }
+
     /// <summary>Results of its check when it was added.</summary>
     public string? Findings { get; init; }
 
@@ -48,4 +52,8 @@ internal sealed record DiskRecord(string Name, string? Path)
 
 /// <summary>Replaces a node's disks. Requires <see cref="ClusterRules.PoliciesLevel"/>.</summary>
 /// <param name="Version">The expected version of the node's record.</param>
-internal sealed record SetDisks(uint Node, ulong Version, IReadOnlyList<DiskRecord> Disks) : ClusterCommand;
+internal sealed record SetDisks(uint Node, ulong Version, IReadOnlyList<DiskRecord> Disks) : ClusterCommand
+{
+    /// <summary>The disk that was found at a new path, and keeps its replicas; null for none.</summary>
+    public string? Moved { get; init; }
+}

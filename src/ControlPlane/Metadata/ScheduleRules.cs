@@ -96,7 +96,7 @@ internal static class ScheduleRules
     /// <summary>The name under which operators know a schedule's node, also after it has left.</summary>
     public static string NodeNameOf(BackupScheduleRecord schedule, ClusterState state)
     {
-        static bool IsReplaced(NodeRecord node) => node.Name == $"replaced-{node.Id}";
+        static bool IsReplaced(NodeRecord node) => node.Name == ReplaceNode.NameOf(node.Id);
         NodeRecord? own = state.Nodes.FirstOrDefault(node => node.Id == schedule.Node);
         if (own is null || !IsReplaced(own))
         {

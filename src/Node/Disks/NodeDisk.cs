@@ -15,7 +15,8 @@ internal sealed record DiskHealth(DiskState State, string? Problem = null);
 /// </summary>
 /// <param name="folder">The directory of its replicas.</param>
 /// <param name="isFirst">Whether it is the data directory, without which the node cannot work anyway.</param>
-internal sealed class NodeDisk(string name, string folder, bool isFirst, bool isPaced, TimeProvider time)
+internal sealed class NodeDisk(
+    string name, string folder, bool isFirst, Contention contention, TimeProvider time)
 {
     // As many as a replica has: a filesystem may have just one inode left.
     private const int TrialFiles = 3;
@@ -42,7 +43,7 @@ internal sealed class NodeDisk(string name, string folder, bool isFirst, bool is
     public string Folder => folder;
 
     /// <summary>Lets the bulk writes to it yield to the commits of its replicas.</summary>
-    public Contention Contention { get; } = new(isPaced);
+    public Contention Contention => contention;
 
     /// <summary>Lets other work on it yield likewise.</summary>
     public BackgroundPace Background => new(Contention, time);

@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Disks;
 using Ublk.Node.Peers;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
@@ -75,6 +76,14 @@ internal interface INodeStorage
 
     /// <summary>Makes the folder of a new disk, or requires that of a known one.</summary>
     Task<DiskRecord> PrepareDiskAsync(DiskRecord disk, bool isNew);
+
+    /// <summary>Whether a disk's folder is absent from its path now.</summary>
+    Task<bool> IsMissingAsync(string disk);
+
+    Task<DiskFolder[]> FoldersInAsync(string path);
+
+    /// <summary>Makes a folder that was found at a disk's path the folder of that disk.</summary>
+    Task<DiskRecord> AdoptDiskAsync(DiskRecord disk, DiskFolder found);
 
     Task CheckDiskAsync(string disk);
 

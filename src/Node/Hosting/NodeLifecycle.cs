@@ -137,7 +137,7 @@ internal sealed class NodeLifecycle(
             {
                 NowMs = context.Time.GetUtcNow().ToUnixTimeMilliseconds(),
                 Level = ClusterRules.Level,
-                Replaces = request.Replaces is not null,
+                Replaces = request.Replaces is not null, WithoutDisks = request.WithoutDisks,
                 IsWitness = request.IsWitness,
             },
             cancellationToken);

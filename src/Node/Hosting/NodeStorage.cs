@@ -36,6 +36,33 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
     public Task<DiskRecord> PrepareDiskAsync(DiskRecord disk, bool isNew) =>
         Task.Run(() => isNew ? Prepared(disk) : Present(disk));
 
+    public async Task<bool> IsMissingAsync(string disk)
+    {
+        if (Own.Find(disk) is not { } found)
+        {
+            return false;
+        }
+
+        _ = await found.SurveyAsync(isBrief: true); // Unlike a check, it does not wait for a disk that hangs.
+        return found.Health.State == DiskState.Missing;
+    }
+
+    public Task<DiskFolder[]> FoldersInAsync(string path) => Task.Run(() => Own.FoldersIn(path).ToArray());
+
+    // A disk that the metadata knows is not checked again, because it may be full.
+    public Task<DiskRecord> AdoptDiskAsync(DiskRecord disk, DiskFolder found) => Task.Run(() =>
+    {
+        RequireUnshared(disk.Path!, found.Path);
+        string findings = disk.Findings ?? DiskProbe.Summary(DiskProbe.Run(disk.Path!, node.Services.Time));
+        if (found.Path != Own.FolderOf(disk))
+        {
+            Directory.Move(found.Path, Own.FolderOf(disk));
+        }
+
+        DurableFile.SyncDirectory(disk.Path!);
+        return disk with { Findings = findings };
+    });
+
     public Task CheckDiskAsync(string disk) => Task.Run(() => Own.Find(disk)?.Check(isDoubted: false));
 
     public IEnumerable<string> OlderThan(TimeSpan life, IReadOnlyList<string> orphans)
@@ -120,6 +147,15 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
     private DiskRecord Prepared(DiskRecord disk)
     {
         (string path, string folder) = (disk.Path!, Own.FolderOf(disk));
+        RequireUnshared(path, folder);
+        IReadOnlyList<CheckReport> checks = DiskProbe.Run(path, node.Services.Time);
+        _ = Directory.CreateDirectory(folder, Private);
+        DurableFile.SyncDirectory(path);
+        return disk with { Findings = DiskProbe.Summary(checks) };
+    }
+
+    private void RequireUnshared(string path, string folder)
+    {
         string device = (Directory.Exists(path) ? PathStatus.DeviceOf(path) : null) ??
             throw new CommandException(ExitCode.NotFound, $"there is no directory {path}");
 
@@ -139,22 +175,9 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
             Directory.GetDirectories(path, NodeDisks.FolderPrefix + "*"),
             other => other != folder && Directory.EnumerateFiles(other, "*.img").Any()) is { } foreign)
         {
-            if (Own.All.FirstOrDefault(one => Path.GetFileName(one.Folder) == Path.GetFileName(foreign))
-                is { } moved)
-            {
-                throw Refusal(
-                    $"{path} is disk {moved.Name} of this node",
-                    $"mount it at {Path.GetDirectoryName(moved.Folder)}");
-            }
-
             throw Refusal(
-                $"{foreign} holds replicas of another node or disk, which may be the last copies",
+                $"{foreign} holds replicas of another node or cluster, which may be the last copies",
                 "add another disk, or move that folder away");
         }
-
-        IReadOnlyList<CheckReport> checks = DiskProbe.Run(path, node.Services.Time);
-        _ = Directory.CreateDirectory(folder, Private);
-        DurableFile.SyncDirectory(path);
-        return disk with { Findings = DiskProbe.Summary(checks) };
     }
 }

@@ -216,16 +216,27 @@ internal sealed class ObservedCluster
     public int SoundIn(VolumeRecord volume, GroupRecord group) =>
         ReplicasOf(volume).Count(view => group.Replicas.Contains(view.Id) && view.IsSound());
 
-    private DiskView ViewOf(NodeRecord node, DiskRecord disk, NodeReport? report) =>
-        (report?.Disks?.FirstOrDefault(one => one.Name == disk.Name) ?? new()
+    private DiskView ViewOf(NodeRecord node, DiskRecord disk, NodeReport? report)
+    {
+        DiskView view = report?.Disks?.FirstOrDefault(one => one.Name == disk.Name) ?? new()
         {
             Node = node.Name, Name = disk.Name, Path = disk.Path,
             Problem = report is null ? null : "its node does not know of it yet",
-        }) with
+        };
+        if (disk.AwaitsAdoption && view.State is null or DiskState.Missing)
+        {
+            view = view with
+            {
+                AwaitsAdoption = true, Problem = "it has not been added since its node was replaced",
+            };
+        }
+
+        return view with
         {
             Class = disk.Class, IsDraining = disk.IsDraining, Findings = disk.Findings,
             Replicas = _replicaCounts.GetValueOrDefault((node.Id, disk.Name)),
         };
+    }
 
     // A view without what is concluded from it.
     private VolumeView BareViewOf(VolumeRecord volume)

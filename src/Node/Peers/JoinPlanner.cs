@@ -51,7 +51,16 @@ internal sealed class JoinPlanner(
         string first = isReused ? $"node-{admit.Node.Key[..16]}.invalid:{NodePorts.Default}"
             : admit.Node.Address;
         admit = admit with { Node = admit.Node with { Address = first } };
-        return old is null ? admit : new ReplaceNode(admit, await StepsAsync(state, old, cancellationToken));
+        if (old is null)
+        {
+            return admit;
+        }
+
+        bool inherits = old.StoredDisks is not null &&
+            request is { WithoutDisks: not true, Level: >= ClusterRules.AdoptionLevel } &&
+            await levels.AllKnowAsync(ClusterRules.AdoptionLevel, cancellationToken);
+        JobStep[] steps = await StepsAsync(state, old, inherits, cancellationToken);
+        return new ReplaceNode(admit, steps) { InheritsDisks = inherits };
     }
 
     /// <summary>
@@ -76,7 +85,7 @@ internal sealed class JoinPlanner(
             $"there is no node {request.Name} to replace", "see 'qublk node list' on a member");
 
     private async Task<JobStep[]> StepsAsync(
-        ClusterState state, NodeRecord old, CancellationToken cancellationToken)
+        ClusterState state, NodeRecord old, bool inherits, CancellationToken cancellationToken)
     {
         NodeReport?[] reports = await Task.WhenAll(state.Nodes.Where(node => node.IsMember)
             .Select(node => TryReportAsync(node, cancellationToken)));
@@ -90,14 +99,19 @@ internal sealed class JoinPlanner(
         HashSet<ReplicaName> whole = [.. reports.SelectMany(report => report?.Replicas ?? [])
             .Where(replica => replica is { IsOpen: true, MissingRegions: 0 })
                 .Select(replica => replica.Name)];
+        bool IsInherited(ReplicaRecord replica) => inherits && DiskInheritance.Includes(replica, old.Id);
+        bool NeedsDisk(JobStep move) =>
+            WriterNeeds.ShortageOf(state.VolumeWithId(move.Volume)!, one => !IsInherited(one)) is not null;
+
+        // A volume that waits for a disk must not hold up the others.
+        JobStep[] moves = [.. JobStep.MovesFrom(state, old.Id)];
         return
         [
-            .. JobStep.MovesFrom(state, old.Id),
-            .. ByDanger(state, old.Id, whole).Select(
-                volume => JobStep.NewReplica(volume, volume.Replicas.First(one => one.Node == old.Id)) with
-                {
-                    IsLeavingLost = true,
-                }),
+            .. moves.Where(move => !NeedsDisk(move)),
+            .. from volume in ByDanger(state, old.Id, whole)
+               from lost in volume.Replicas.Where(one => one.Node == old.Id && !IsInherited(one)).Take(1)
+               select JobStep.NewReplica(volume, lost) with { IsLeavingLost = true },
+            .. moves.Where(NeedsDisk),
         ];
     }
 

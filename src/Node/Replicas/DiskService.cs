@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
+using Ublk.Node.Disks;
 using Ublk.Node.Hosting;
 using Ublk.Node.Operations;
 using static Ublk.Node.Operations.ClusterAccess;
@@ -34,17 +35,21 @@ internal sealed class DiskService(
     private static SetDisks? With(NodeRecord node, DiskRecord disk) => node.Disks.Contains(disk) ? null : new(
         node.Id, node.Version,
         [.. node.Disks.Where(other => other.Name != disk.Name).Append(disk)
-            .OrderBy(one => one.Path is not null).ThenBy(one => one.Name, StringComparer.Ordinal)]);
+            .OrderBy(one => one.Path is not null).ThenBy(one => one.Name, StringComparer.Ordinal)])
+    {
+        Moved = node.Disk(disk.Name) is { } before && before.Path != disk.Path ? disk.Name : null,
+    };
 
     private async Task<DiskView> AddAsync(DiskRequest request, CancellationToken cancellationToken)
     {
         cluster.RequireDataNode("it stores no replica");
         ClusterState state = await cluster.Metadata.ReadAsync(cancellationToken);
         NodeRecord node = NodeIn(state, cluster.Node.Identity.Name);
-        DiskRecord disk = RecordOf(request, node);
+        DiskFolder? found = await FindAsync(request, state, node);
+        DiskRecord disk = RecordOf(request, node, found);
         if (With(node, disk) is { } command)
         {
-            await cluster.NeedLevelAsync(state, ClusterRules.PoliciesLevel, cancellationToken);
+            await cluster.NeedLevelAsync(state, CommandLevels.Of(command), cancellationToken);
             CommandAnswer trial = ClusterMachine.Apply(state, command).Answer;
             if (trial.Status != CommandStatus.Done)
             {
@@ -57,11 +62,20 @@ internal sealed class DiskService(
             return new DiskView { Node = node.Name, Name = disk.Name, Path = disk.Path, Class = disk.Class };
         }
 
+        // The folder comes first, so that a repeated command finishes an interrupted one.
         bool isNew = node.Disk(disk.Name) is null;
-        disk = disk.Path is null ? disk : await Own.PrepareDiskAsync(disk, isNew);
+        if (found is not null)
+        {
+            disk = await Own.AdoptDiskAsync(disk, found);
+        }
+        else if (disk.Path is not null)
+        {
+            disk = await Own.PrepareDiskAsync(disk, isNew);
+        }
+
         await cluster.UpdateNodeAsync(node.Name, now => With(now, disk), CancellationToken.None);
         await Own.CheckDiskAsync(disk.Name);
-        if (isNew)
+        if (isNew || found is not null)
         {
             events.Add(
                 "disk-added", node.Name, $"node {node.Name} has the disk {disk.Name} at {request.Path}");
@@ -70,10 +84,30 @@ internal sealed class DiskService(
         return (await cluster.NodeAsync(node.Name, cancellationToken)).DiskOf(disk.Name)!;
     }
 
-    private DiskRecord RecordOf(DiskRequest request, NodeRecord node)
+    private async Task<DiskFolder?> FindAsync(DiskRequest request, ClusterState state, NodeRecord node)
+    {
+        if (request.IsDryRun || request.Path == Own.DataDirectory)
+        {
+            return null;
+        }
+
+        DiskFolder[] folders = await Own.FoldersInAsync(request.Path);
+        HashSet<string> missing = new(StringComparer.Ordinal);
+        foreach (DiskFolder folder in folders)
+        {
+            if (await Own.IsMissingAsync(folder.Disk))
+            {
+                _ = missing.Add(folder.Disk);
+            }
+        }
+
+        return AdoptionRules.Choose(state, node, folders, request.Name, missing.Contains);
+    }
+
+    private DiskRecord RecordOf(DiskRequest request, NodeRecord node, DiskFolder? found)
     {
         string? path = request.Path == Own.DataDirectory ? null : request.Path;
-        string name = request.Name ?? (path is null ? DiskRecord.FirstName
+        string name = request.Name ?? found?.Disk ?? (path is null ? DiskRecord.FirstName
             : node.Disks.Where(one => one.Path == path).MaxBy(one => Own.IsReadable(one.Name))?.Name ??
                 Path.GetFileName(path).ToLowerInvariant());
         if (ClusterRules.ProblemOfName(name) is { } problem)
@@ -82,12 +116,13 @@ internal sealed class DiskService(
         }
 
         DiskRecord disk = node.Disk(name) ?? new DiskRecord(name, path);
-        return disk.Path != path
+        return disk.Path != path && found is null
             ? throw new CommandException(ExitCode.Busy,
                 $"nothing was changed: node {node.Name} has a disk {name} already", "choose another --name")
             : disk with
             {
                 Class = request.Class == "" ? null : request.Class ?? disk.Class, IsDraining = false,
+                Path = path, AwaitsAdoption = false,
             };
     }
 

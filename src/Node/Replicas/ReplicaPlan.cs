@@ -18,6 +18,7 @@ namespace Ublk.Node.Replicas;
 internal sealed class ReplicaPlan(Goal goal, DueStep due)
 {
     private const int MostTargets = 3;
+    private const long StartLimitMs = 60_000;
 
     private readonly JobStep _step = due.Step;
     private readonly VolumeRecord _volume = goal.Volume;
@@ -109,6 +110,12 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
                 other.Step.FreshIn(_volume) is not null) is { } rival)
         {
             return new Wait($"job {rival.Job.Id} is replacing replica {_step.Leaving.Id}", LimitMs: null);
+        }
+
+        // A node is admitted before it starts, and only its report tells which of its disks work.
+        if (due.Job.Kind == JobKind.NodeReplacement && goal.Observed.ReportOf(_step.Node ?? 0) is null)
+        {
+            return new Wait($"node {due.Job.Subject} does not answer yet", StartLimitMs);
         }
 
         CopyTarget target = default;

@@ -42,7 +42,7 @@ internal static class NodePlans
 
         NodeRecord to = goal.State.Node(due.Step.Node ?? 0) ?? goal.Observed.NextHost(
             volume, from, node => goal.State.Volumes.Count(one => one.Attachment?.Node == node));
-        return goal.Act("move", "moving it to another node", (operations, _) =>
+        return NeedDisk(goal, to) ?? goal.Act("move", "moving it to another node", (operations, _) =>
         {
             ClusterAccess cluster = operations.Cluster;
             AttachmentRecord? now = volume.Attachment is { IsTemporary: false } used ? used : null;
@@ -111,5 +111,14 @@ internal static class NodePlans
 
             return null;
         });
+    }
+
+    private static Wait? NeedDisk(Goal goal, NodeRecord host)
+    {
+        DiskRecord? awaited = host.Disks.FirstOrDefault(
+            disk => disk.AwaitsAdoption && goal.Volume.Replicas.Any(one => one.IsOn(host.Id, disk.Name)));
+        return awaited is null || WriterNeeds.ShortageOf(goal.Volume, goal.IsOpen) is null ? null : new(
+            $"it needs disk {awaited.Name}, which node {host.Name} has not added yet; {goal.SeeExplain}",
+            goal.Round.Options.PatienceMs);
     }
 }

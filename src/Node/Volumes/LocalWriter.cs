@@ -154,7 +154,7 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
 
         foreach (ReplicaRecord fresh in volume.Replicas.Where(one => Replicas.All(was => was.Id != one.Id)))
         {
-            VolumePlace place = VolumePlaces.ByAddress(volume, fresh, state, host.Addresses, _seat!.Home);
+            VolumePlace place = VolumePlaces.ByAddress(volume, fresh, state, host, _seat!.Home);
             if (place.Peer is not null)
             {
                 await attached.AddAsync(fresh.Place, place);

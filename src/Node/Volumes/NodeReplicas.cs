@@ -240,6 +240,12 @@ internal sealed partial class NodeReplicas
     {
         try
         {
+            foreach (ReplicaName moved in ServedOf(only: null)
+                .Where(pair => pair.Value.HasMovedTo(disk)).Select(pair => pair.Key))
+            {
+                await FollowDiskAsync(moved, disk);
+            }
+
             // They are opened in this order, and somebody waits for those of attached volumes.
             foreach ((VolumeRecord volume, ReplicaRecord replica) in OwnIn(state.Volumes)
                 .Where(own => own.Replica.Disk == disk.Name).OrderBy(own => own.Volume.Attachment is null))
@@ -271,6 +277,24 @@ internal sealed partial class NodeReplicas
         lock (_lock)
         {
             return _served[name] = new Served(seat, replica, disk);
+        }
+    }
+
+    // The replica stays the same object, because a writer on this node may hold it.
+    private async Task FollowDiskAsync(ReplicaName name, NodeDisk disk)
+    {
+        if (FindServed(name) is not { } served)
+        {
+            return;
+        }
+
+        await served.Seat.Home.Loop.InvokeAsync(() => served.Replica.MoveTo(ImageOn(disk, name)));
+        lock (_lock)
+        {
+            if (ReferenceEquals(_served.GetValueOrDefault(name), served))
+            {
+                _served[name] = served with { Disk = disk };
+            }
         }
     }
 
@@ -352,6 +376,8 @@ internal sealed partial class NodeReplicas
     private sealed record Served(LoopSeat Seat, ServedReplica Replica, NodeDisk Disk)
     {
         private (bool WasBusy, long Ended, long Failed) _seen;
+
+        public bool HasMovedTo(NodeDisk disk) => disk != Disk && disk.Name == Disk.Name && disk.IsReadable;
 
         /// <summary>Whether, since the last call, a request has failed or none has been answered.</summary>
         public bool HasTrouble()

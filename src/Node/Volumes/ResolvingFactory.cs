@@ -6,9 +6,9 @@ using Ublk.ControlPlane.Metadata;
 namespace Ublk.Node.Volumes;
 
 /// <summary>The endpoint of a node's replicas, wherever the node is at the time.</summary>
-internal sealed class NodeEndPoint(AddressBook book, NodeRecord node) : EndPoint
+internal sealed class NodeEndPoint(AddressBook book, Func<NodeRecord> node) : EndPoint
 {
-    public NodeContact Contact => book.Of(node);
+    public NodeContact Contact => book.Of(node());
 
     public override string ToString() => Contact.Address;
 }

@@ -59,7 +59,7 @@ internal static class VolumePlaces
         foreach (ReplicaRecord replica in volume.Replicas)
         {
             ServedReplica? served = replica == local ? ServedOf(volume, replica, host) : null;
-            VolumePlace place = ByAddress(volume, replica, state, host.Addresses, loop);
+            VolumePlace place = ByAddress(volume, replica, state, host, loop);
             places[replica.Place] = served is null ? place : place with { Local = served, Peer = null };
         }
 
@@ -68,10 +68,10 @@ internal static class VolumePlaces
 
     /// <summary>A replica that is reached by its node's address, even if that is this node.</summary>
     public static VolumePlace ByAddress(
-        VolumeRecord volume, ReplicaRecord replica, ClusterState state, AddressBook book,
+        VolumeRecord volume, ReplicaRecord replica, ClusterState state, VolumeServices host,
         NodeLoop loop) => new(
         MemberOf(replica), null,
-        state.Node(replica.Node) is { } node ? PeerOf(volume, node, book, loop) : null);
+        state.Node(replica.Node) is { } node ? PeerOf(volume, replica, node, host, loop) : null);
 
     private static ServedReplica? ServedOf(VolumeRecord volume, ReplicaRecord replica, VolumeServices host) =>
         host.Replicas.Find(new ReplicaName(volume.Id, replica.Id));
@@ -80,10 +80,23 @@ internal static class VolumePlaces
         new(new ReplicaId(replica.Id), new Incarnation(HexIds.Parse(replica.Incarnation)));
 
     private static ReplicaPeerOptions PeerOf(
-        VolumeRecord volume, NodeRecord node, AddressBook book, NodeLoop loop) => new()
+        VolumeRecord volume, ReplicaRecord replica, NodeRecord node, VolumeServices host, NodeLoop loop)
     {
-        Session = loop.Session with { Peer = new NodeId(node.Id) },
-        Factory = loop.FactoryFor(volume, node.Id),
-        EndPoint = new NodeEndPoint(book, node),
-    };
+        return new()
+        {
+            Session = loop.Session with { Peer = new NodeId(node.Id) },
+            NodeNow = () => new NodeId(NodeNow().Id),
+            Factory = loop.FactoryFor(volume, node.Id),
+            EndPoint = new NodeEndPoint(host.Addresses, NodeNow),
+        };
+
+        // A node that replaces this one inherits the replica, while the writer may be waiting for it.
+        NodeRecord NodeNow()
+        {
+            ClusterState state = host.Metadata.State;
+            ReplicaRecord? now = state.Volume(volume.Name)?.Replicas
+                .FirstOrDefault(one => one.Incarnation == replica.Incarnation);
+            return state.Node((now ?? replica).Node) ?? node;
+        }
+    }
 }

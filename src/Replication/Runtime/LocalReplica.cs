@@ -76,7 +76,7 @@ internal sealed class LocalReplica : IReplicaHome
     }
 
     /// <summary>Path of the image.</summary>
-    public string Image { get; }
+    public string Image { get; set; }
 
     /// <summary>Its current driver; null while its files are closed.</summary>
     public ReplicaDriver? Driver { get; private set; }

@@ -1,6 +1,7 @@
 using System.Net;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Uring;
+using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 using Ublk.Wire.Sessions;
 
@@ -19,7 +20,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     private readonly Loop _loop;
     private readonly EventDispatcher _turn;
     private readonly VolumeMemory _memory;
-    private readonly SessionOptions _options;
+    private readonly ReplicaPeerOptions _peer;
     private readonly PeerConnector _connector;
     private WriterDriver? _writer;
     private int _place;
@@ -39,7 +40,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
         _loop = loop;
         _turn = turn;
         _memory = memory;
-        _options = peer.Session;
+        _peer = peer;
         EndPoint = peer.EndPoint;
         _connector = new PeerConnector(peer.Connector, peer.Factory, peer.EndPoint, Begin, time);
     }
@@ -242,7 +243,8 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
         ConnectionContext connection, TaskCompletionSource opened, TaskCompletionSource<SessionEnd> ended)
     {
         _opened = opened;
-        _running = new Session(connection, _options, this, this);
+        SessionOptions options = _peer.Session with { Peer = _peer.NodeNow?.Invoke() ?? _peer.Session.Peer };
+        _running = new Session(connection, options, this, this);
         _run = RunAsync(_running, opened, ended);
     }
 
@@ -260,6 +262,9 @@ public sealed record ReplicaPeerOptions
 {
     /// <summary>This node's identity, and the expected peer.</summary>
     public required SessionOptions Session { get; init; }
+
+    /// <summary>Names the peer of each new session, if the replica may pass to another node.</summary>
+    public Func<NodeId>? NodeNow { get; init; }
 
     /// <summary>Makes connections that belong to the volume's loop.</summary>
     public required IConnectionFactory Factory { get; init; }

@@ -134,6 +134,19 @@ public sealed class ServedReplica : IReplicaOwner
     /// <summary>Subjects its image I/O to a drill's fault, until that ends. Any thread.</summary>
     public void Impair(DiskImpairment impairment) => Replica.Impairment = impairment;
 
+    /// <summary>Opens its files at another path from now on, as after a disk that was pulled.</summary>
+    public void MoveTo(string image)
+    {
+        if (!Replica.IsHeld)
+        {
+            Turn.Begin();
+            Replica.Lose(hasFailed: true, $"{Image} has moved");
+            Replica.Image = image;
+            Replica.Hurry();
+            Turn.End();
+        }
+    }
+
     /// <summary>Its state, for diagnosing a failure.</summary>
     public string Describe() => Replica.Driver?.Describe() ?? $"closed: {Problem}";
 

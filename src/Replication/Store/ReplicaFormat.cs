@@ -116,7 +116,9 @@ public static class ReplicaFormat
         File.Delete(LongerRing.PathOf(image));
         File.Delete(MetadataPath(image));
         string live = LivePath(image);
-        if (new FileInfo(live).LinkTarget is { } page)
+
+        // A disk from another host may name a directory that this one lacks.
+        if (new FileInfo(live).LinkTarget is { } page && File.Exists(page))
         {
             File.Delete(page);
         }

@@ -179,6 +179,12 @@ public static class ReplicaStore
 
         // The volume may have grown since its format.
         trust = live?.Page.TrustOf(incarnation, boot, state.Versions.Regions) ?? LivePageTrust.Absent;
+        if (trust == LivePageTrust.Trusted && state.Boot != boot && state.Boot != default)
+        {
+            // The disk has been in another host since, whose writes this page does not know.
+            trust = LivePageTrust.OtherBoot;
+        }
+
         LiveProgress progress = live?.Page.Progress() ?? new LiveProgress(default, []);
         (LiveProgress claim, bool mustBeVoided) = ClaimOf(state, trust, progress);
         findings.AddRange(recovery.Findings);

@@ -116,7 +116,7 @@ internal sealed class Repair(JudgedCluster cluster)
                 async () => await Asked.AskAsync("token", "create", "--json") is { Code: 0 } token &&
                     (await cluster.RunAsync(
                         node, "node", "join", token.Json.GetProperty("token").GetString()!, "--replaces",
-                        node.Name, "--no-wait", "--if-not-exists")).Code == 0,
+                        node.Name, "--without-disks", "--no-wait", "--if-not-exists")).Code == 0,
                 () => $"Node {node.Name} is not replaced.");
             _ = cluster.Away.TryRemove(node, out _);
         }

@@ -19,6 +19,11 @@ internal sealed class ProgressCheck : Check
             }
         }
 
+        foreach (ModelDisk disk in MisplacedIn(cluster))
+        {
+            yield return new Failure("disk is never adopted", $"{disk}");
+        }
+
         foreach (JobRecord job in cluster.State.Jobs.Where(job => job.IsRunning))
         {
             yield return new Failure("job never ends", $"job {job.Id}, {job.Title}");
@@ -41,6 +46,12 @@ internal sealed class ProgressCheck : Check
             }
         }
 
+        foreach (ModelDisk disk in MisplacedIn(step.Cluster))
+        {
+            var own = new Step(step.Cluster, step.Random.Next());
+            step.World.Watch(own.TryAsync(_ => NodeVerbs.AddDiskAsync(own, disk)));
+        }
+
         NodeRecord[] there = [.. step.State.Nodes.Where(
             node => node is { IsMember: true, IsWitness: false } && !step.Cluster.HostOf(node.Id).IsLost)];
         if (there is [var first, ..] && !there.Any(node => node.TakesData))
@@ -58,6 +69,9 @@ internal sealed class ProgressCheck : Check
         volume.Standing == VolumeStanding.Ready && !CopyCheck.GroupOf(cluster, volume).Any(one =>
             !one.Disk.IsLost && one.IsWhole &&
             !(volume.HasChecksums && one.Blocks.Any(block => block is { IsRotten: true })));
+
+    private static IEnumerable<ModelDisk> MisplacedIn(Cluster cluster) => cluster.Hosts
+        .Select(host => host.Disks[1]).Where(disk => disk is { IsMisplaced: true, IsLost: false });
 
     private static string? NeedOfOperator(Cluster cluster, VolumeRecord volume)
     {

@@ -159,6 +159,11 @@ internal sealed class Cluster
                 break;
             case AdmitNode or ReplaceNode:
                 HostAt(State.Nodes[^1].Address).Id = answer.Number;
+                if (State.Nodes[^1].Predecessor is { } lost)
+                {
+                    HostOf(answer.Number).Inherit(HostOf(lost));
+                }
+
                 break;
             case ChangeNode { Standing: NodeStanding.Removed } removal:
                 World.Time.After(100, () => Retire(HostOf(removal.Node)));

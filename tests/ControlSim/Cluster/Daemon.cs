@@ -130,6 +130,7 @@ internal sealed class Daemon : IClusterHost, IClusterNode
         var join = new PeerJoinRequest("", "", Host.Name, Host.Address, "", "")
         {
             Level = Host.Level, Replaces = request.Replaces is not null, IsWitness = request.IsWitness,
+            WithoutDisks = request.WithoutDisks,
         };
         ClusterCommand command = await Network.CallAsync(
             voter.Host, 20_000,

@@ -24,7 +24,7 @@ internal sealed class Host
     public int Level { get; set; } = ClusterRules.Level;
 
     /// <summary>Both are mounted, whether or not the metadata lists them.</summary>
-    public IReadOnlyList<ModelDisk> Disks { get; }
+    public IReadOnlyList<ModelDisk> Disks { get; private set; }
 
     /// <summary>Its stored copy of the metadata.</summary>
     public ClusterState Saved { get; set; } = ClusterState.Empty;
@@ -65,6 +65,17 @@ internal sealed class Host
     {
         Daemon?.Die();
         Daemon = null;
+    }
+
+    /// <summary>Takes a lost host's second disk in place of its own.</summary>
+    public void Inherit(Host lost)
+    {
+        (ModelDisk disk, ModelDisk blank) = (lost.Disks[1], Disks[1]);
+        (Disks, lost.Disks) = ([Disks[0], disk], [lost.Disks[0], blank]);
+        (disk.Host, blank.Host) = (this, lost);
+        disk.FolderNode ??= lost.Id;
+        disk.IsLost |= !disk.OutlivesHost;
+        disk.OutlivesHost = false;
     }
 
     public void Lose()

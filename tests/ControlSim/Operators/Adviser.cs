@@ -11,7 +11,7 @@ internal static partial class Adviser
         "volume accept-loss", "node join", "node remove", "node clean", "node maintain", "node uncordon",
         "job cancel", "token create", "upgrade plan", "cluster set", "backup schedule", "backup run",
         "backup verify", "snapshot rollback", "snapshot delete", "snapshot schedule", "standby promote",
-        "standby delete", "standby create", "standby set",
+        "standby delete", "standby create", "standby set", "disk add",
     ];
 
     public static async Task FollowAsync(Step step)

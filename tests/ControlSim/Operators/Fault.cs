@@ -22,7 +22,7 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
             disk.Host.IsCutOff = isOn || disk.Host.IsLost) with { Delays = true },
         Switch("lossy network", (disk, isOn) => disk.Host.IsLossy = isOn) with { Delays = true },
         Switch("unknown outcomes", (disk, isOn) => disk.Host.Cluster.IsDoubtful = isOn),
-        Switch("pull disk", (disk, isOn) => disk.IsPulled = isOn),
+        Switch("pull disk", (disk, isOn) => disk.IsMounted = !isOn),
         Switch("hang disk", (disk, isOn) =>
             disk.HungSinceMs = isOn ? disk.HungSinceMs ?? WorldOf(disk).NowMs : null) with { Delays = true },
         Switch("fill disk", (disk, isOn) => disk.ForeignBytes =
@@ -114,7 +114,8 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
     {
         Cluster cluster = disk.Host.Cluster;
         if (cluster.Voters.Count(one => one != disk.Host && one is { IsLost: false, IsMember: true }) >= 2 &&
-            disk.Host.Level > 0 && LeavesACopy(cluster, other => other.Host == disk.Host))
+            disk.Host.Level > 0 &&
+            LeavesACopy(cluster, other => other.Host == disk.Host && !other.OutlivesHost))
         {
             disk.Host.Lose();
         }

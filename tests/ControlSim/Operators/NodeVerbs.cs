@@ -26,17 +26,23 @@ internal static class NodeVerbs
         new("join", 1, step => JoinAsync(step, replaces: null)),
         new("join --replaces", 2, ReplaceAsync),
         new("disk add", 2, step => AddDiskAsync(step, step.Random.Pick(step.Daemon.Host.Disks))),
+        new("disk add, adopting", 3, AdoptAsync),
+        new("disk add, moving", 1, MoveDiskAsync),
         new("two losses", 1, LoseTwoAsync),
         new("disk drain", 3, DrainDiskAsync),
     ];
 
-    public static async Task JoinAsync(Step step, string? replaces)
+    public static async Task JoinAsync(Step step, string? replaces, bool? withoutDisks = null)
     {
         var host = new Host(step.Cluster, replaces ?? $"{step.Cluster.Name}{step.Cluster.Hosts.Count + 1}");
         host.Start();
         _ = await host.Daemon!.CallAsync(
             NodeApi.BeginNode,
-            new() { Name = host.Name, Address = host.Address, Token = s_token, Replaces = replaces });
+            new()
+            {
+                Name = host.Name, Address = host.Address, Token = s_token, Replaces = replaces,
+                WithoutDisks = withoutDisks,
+            });
     }
 
     private static async Task ReplaceAsync(Step step)
@@ -46,7 +52,56 @@ internal static class NodeVerbs
         await Fault.Named("lose node").RunAsync(host.Disks[0], lastsMs: 0);
         await step.World.Time.DelayAsync(step.Random.Next(15_000));
         await JoinAsync(
-            step, step.Random.Pick(step.Cluster.Hosts.Where(one => one.IsLost && one.IsMember)).Name);
+            step, step.Random.Pick(step.Cluster.Hosts.Where(one => one.IsLost && one.IsMember)).Name,
+            withoutDisks: step.Random.OneIn(2) ? true : null);
+    }
+
+    // The disk comes at once, during the rebuild of its replicas, or after it.
+    private static async Task AdoptAsync(Step step)
+    {
+        ModelDisk disk = UsedAddedDisk(step);
+        disk.OutlivesHost = true;
+        await Fault.Named("lose node").RunAsync(disk, lastsMs: 0);
+        disk.OutlivesHost = disk.Host.IsLost;
+        await step.World.Time.DelayAsync(step.Random.Next(step.Random.Pick([1000, 15_000])));
+        await JoinAsync(step, disk.Host.Name);
+        if (step.Random.OneIn(2))
+        {
+            await MountElsewhereAsync(disk);
+        }
+
+        await AddAgainAsync(step, disk);
+    }
+
+    private static async Task MoveDiskAsync(Step step)
+    {
+        ModelDisk disk = UsedAddedDisk(step);
+        await MountElsewhereAsync(disk);
+        await AddAgainAsync(step, disk);
+    }
+
+    private static ModelDisk UsedAddedDisk(Step step) => step.Random.Pick(step.Cluster.Hosts
+        .Select(host => host.Disks[1])
+        .Where(disk => disk is { IsLost: false, Replicas.Count: > 0 } && !step.Cluster.HasOlderNode));
+
+    private static Task MountElsewhereAsync(ModelDisk disk) => new Fault("mount elsewhere", _ =>
+    {
+        disk.FolderNode ??= disk.Host.Id;
+        disk.Path = "/mnt" + disk.Path;
+        return null;
+    }).RunAsync(disk, lastsMs: 0);
+
+    private static async Task AddAgainAsync(Step step, ModelDisk disk)
+    {
+        await step.World.Time.DelayAsync(step.Random.Next(step.Random.Pick([1000, 20_000])));
+        Task added = AddDiskAsync(step, disk);
+        if (step.Random.OneIn(4))
+        {
+            await step.World.Time.DelayAsync(step.Random.Next(1000));
+            await Fault.Kill.RunAsync(disk, lastsMs: 500);
+        }
+
+        await added;
     }
 
     // Only a wide volume outlives two losses, after which its two rebuilds compete.
@@ -98,12 +153,13 @@ internal static class NodeVerbs
         _ = await step.CallAsync(NodeApi.EndMaintenance.For(step.Node.Name));
     }
 
-    private static async Task AddDiskAsync(Step step, ModelDisk disk)
+    public static async Task AddDiskAsync(Step step, ModelDisk disk)
     {
         step.Daemon = step.Random.Pick(step.Cluster.Daemons.Where(one => one.Host == disk.Host));
+        uint node = disk.Host.Id;
         await step.AchieveAsync(
-            DiskApi.AddDisk, new() { Path = $"/{disk.Name}", Class = step.Random.Pick(["fast", null]) },
-            state => state.Node(disk.Host.Id)?.Disk(disk.Name) is { IsDraining: false });
+            DiskApi.AddDisk, new() { Path = disk.Path, Class = step.Random.Pick(["fast", null]) },
+            state => state.Node(node)?.Disk(disk.Name) is { IsDraining: false, AwaitsAdoption: false });
     }
 
     private static async Task DrainDiskAsync(Step step)

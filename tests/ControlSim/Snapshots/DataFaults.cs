@@ -26,10 +26,10 @@ internal static class DataFaults
         }),
         new("restart without a disk", disk =>
         {
-            disk.IsPulled = true;
+            disk.IsMounted = false;
             disk.Host.Kill();
             disk.Host.Start();
-            return () => disk.IsPulled = false;
+            return () => disk.IsMounted = true;
         }),
     ];
 
@@ -66,10 +66,10 @@ internal static class DataFaults
 
         var stranding = new Fault("pull disk, then lose the others", kept =>
         {
-            kept.IsPulled = true;
+            kept.IsMounted = false;
             return () =>
             {
-                kept.IsPulled = false;
+                kept.IsMounted = true;
                 foreach (ModelDisk other in disks.Except([kept]))
                 {
                     other.IsLost |= Fault.LeavesACopy(cluster, one => one == other);

@@ -32,7 +32,7 @@ internal sealed class ModelDisk(Host host, string name)
     // Every report counts the blocks, so this is not made anew each time.
     private static readonly HashSet<Block?> s_counted = [];
 
-    public Host Host => host;
+    public Host Host { get; set; } = host;
 
     public string Name => name;
 
@@ -49,19 +49,35 @@ internal sealed class ModelDisk(Host host, string name)
         get;
         set
         {
-            (field, FilledAtMs) = (value, host.Cluster.World.NowMs);
-            host.Daemon?.Store.Watch(this);
+            (field, FilledAtMs) = (value, Host.Cluster.World.NowMs);
+            Host.Daemon?.Store.Watch(this);
         }
     }
 
     public long FilledAtMs { get; private set; }
 
-    public bool IsPulled { get; set; }
+    /// <summary>Where it is mounted.</summary>
+    public string Path { get; set; } = $"/{name}";
+
+    /// <summary>The node after which its folder is named; null until it changes its host or path.</summary>
+    public uint? FolderNode { get; set; }
+
+    /// <summary>Whether its node looks for its folder in vain until an operator adds it.</summary>
+    public bool IsMisplaced => FolderNode is not null &&
+        Host.Cluster.State.Node(Host.Id)?.Disk(name) is { } listed &&
+        (FolderNode != Host.Id || listed.Path != Path);
+
+    public bool IsMounted { get; set; } = true;
+
+    public bool IsPulled => !IsMounted || IsMisplaced;
+
+    /// <summary>Whether it is intact in a host that is lost.</summary>
+    public bool OutlivesHost { get; set; }
 
     public long? HungSinceMs { get; set; }
 
     /// <summary>Whether it is gone for good.</summary>
-    public bool IsLost { get => field || host.IsLost; set; }
+    public bool IsLost { get => field || Host.IsLost; set; }
 
     public bool Works => !IsPulled && !IsLost && HungSinceMs is null;
 
@@ -86,7 +102,7 @@ internal sealed class ModelDisk(Host host, string name)
     public DiskState State => this switch
     {
         { IsPulled: true } or { IsLost: true } => DiskState.Missing,
-        _ when host.Cluster.World.NowMs - HungSinceMs > HangMs => DiskState.Failing,
+        _ when Host.Cluster.World.NowMs - HungSinceMs > HangMs => DiskState.Failing,
         _ when IsFull => DiskState.Full,
         _ => DiskState.Ok,
     };
@@ -102,7 +118,7 @@ internal sealed class ModelDisk(Host host, string name)
 
     public ModelReplica? Find(ReplicaName replica) => Replicas.Find(one => one.Name == replica);
 
-    public override string ToString() => $"{host.Name}/{name}";
+    public override string ToString() => $"{Host.Name}/{name}";
 }
 
 /// <summary>The files of a replica. A volume is one region, so a replica is whole or of no use.</summary>

@@ -1,3 +1,4 @@
+using Ublk.Node.Disks;
 using Ublk.Node.Hosting;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Replication.Runtime;
@@ -47,6 +48,23 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
     public async Task<DiskRecord> PrepareDiskAsync(DiskRecord disk, bool isNew)
     {
         await RequireAsync(Host.Disk(disk.Name), 0);
+        return disk;
+    }
+
+    public Task<bool> IsMissingAsync(string disk) =>
+        Task.FromResult(Host.Disk(disk).State == DiskState.Missing);
+
+    public Task<DiskFolder[]> FoldersInAsync(string path) => Task.FromResult<DiskFolder[]>(
+        Host.Disks[1] is { FolderNode: { } node, IsMounted: true, IsLost: false } disk && disk.Path == path
+            ? [new($"{path}/qublk-{node}", node, disk.Name, disk.Replicas.Count > 0)] : []);
+
+    public async Task<DiskRecord> AdoptDiskAsync(DiskRecord disk, DiskFolder found)
+    {
+        Host.Disk(disk.Name).FolderNode = Host.Id;
+        daemon.Cluster.Stir();
+
+        // A daemon that is killed meanwhile leaves a renamed folder that the metadata does not know.
+        await daemon.Time.DelayAsync(daemon.World.Random.Next(1, 1000));
         return disk;
     }
 

@@ -33,7 +33,7 @@ internal static partial class ExplanationRules
         Verb($"qublk snapshot (list {Name}|rollback {Name}@{Name})"),
         Verb($"qublk standby (list|create {Name} --from ACCESS|promote {Name}( --force)?)"),
         Verb($"qublk job cancel --switch {Name}"),
-        Verb("qublk replica check (/[^ ]+|'[^']+')"),
+        Verb("qublk (replica check|disk add) (/[^ ]+|'[^']+')"),
     ];
 
     /// <summary>All codes there are.</summary>

@@ -270,6 +270,20 @@ public sealed class ReplicaStoreTests : IDisposable
     }
 
     [Fact]
+    public void ALivePageIsVoidOnceAnotherHostHasOpenedItsReplica()
+    {
+        Format(ImageContent.New);
+        OpenedReplica first = Load();
+        using ReplicaLiveFile live = ReplicaLiveFile.Open(_image, 40);
+        live.Page.Initialize(s_identity.Incarnation, s_boot, first.State, 1, first.Applied);
+        using var driver = new FileLog(_metadata, first);
+        driver.Append(s_boot);
+        Assert.Equal(LivePageTrust.Trusted, Load().Trust);
+        driver.Append(s_boot with { Boot = Guid.AllBitsSet });
+        Assert.Equal(LivePageTrust.OtherBoot, Load().Trust);
+    }
+
+    [Fact]
     public void AFailedReplicaClaimsD()
     {
         var state = new MetadataState(Size);
