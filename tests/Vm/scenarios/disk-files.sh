@@ -7,6 +7,7 @@
 # boots: 3
 # full-boots: 10
 # kernels: 6.12 newest
+# shellcheck source=tests/Vm/scenarios/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 disks=/var/lib/qublk-disks
@@ -46,6 +47,7 @@ write_sectors() {
         printf '%0511d\n' "$number" | dd of=$devices/small seek=$((first_sector + number)) oflag=direct \
             conv=fsync,nocreat status=none
         printf '%0511d\n' "$number" >>"$NOTES/sectors"
+        sleep 0.5
     done
 }
 
@@ -88,7 +90,7 @@ work() {
     "$qublk" snapshot create small --name "quiet$BOOT"
     sum_of small >"$NOTES/snapshot"
     for volume in "${volumes[@]}"; do
-        "$guest" volume-work "$devices/$volume" "$NOTES/$volume" "$((seed + BOOT))" 3000 &
+        "$guest" volume-work "$devices/$volume" "$NOTES/$volume" "$((seed + BOOT))" "$(pick 12000 4000)" &
         loads+=($!)
     done
     touch "$NOTES/sectors"
