@@ -102,7 +102,7 @@ work() {
             (($(stat --file-system --format '%b * %S' $disks/$name) > 512 << 20)) || fail "$name has not grown"
         done
     fi
-    if ((BOOT == BOOTS - 1)); then mv $key /root/key && sync /root; fi
+    if ((BOOT == BOOTS - 1)); then mv $key /srv/key && sync /srv; fi
     "$qublk" snapshot create small --name "busy$BOOT"
     for volume in "${volumes[@]}"; do
         within 120 has_flushed "$volume" $(($(grep -c ^Flushed "$NOTES/$volume" || true) + 2))
@@ -117,7 +117,7 @@ unlock() {
     says "key file $key are there, and unlock it on its host: systemctl start $disks/vdb"
     expect_code 5 "$qublk" disk add /dev/vdb
     expect_code 1 "$qublk" disk add /dev/vdb --key-file /etc/passwd
-    cp /root/key $key
+    cp /srv/key $key
     systemctl start $disks/vdb
     within 60 has_state vdb ok
     say 'a disk without its key was missing, and is unlocked'
@@ -130,7 +130,7 @@ add_again() {
     sed -i /qublk_vdb/d /etc/fstab /etc/crypttab
     rm $key
     systemctl start qublk
-    "$qublk" disk add /dev/vdb --key-file /root/key
+    "$qublk" disk add /dev/vdb --key-file /srv/key
     "$qublk" volume attach vdb --ublk --wait
     "$guest" volume-check $devices/vdb "$NOTES/vdb" acknowledged
 }
