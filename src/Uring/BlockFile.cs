@@ -29,6 +29,8 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     private readonly Loop _loop;
     private readonly RingFile _ringFile;
     private readonly InlineResults? _inline;
+    private readonly DiskQueue? _disk;
+    private readonly EntryFlags _writeFlags;
     private bool _isDisposed;
 
     /// <summary>Attaches an opened image to a loop.</summary>
@@ -38,12 +40,23 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     /// <param name="isInTable">
     /// Whether to register the file in the loop's table, which saves a look-up per operation. Kernels before
     /// 6.13 release an unregistered file only after all older operations that use the table have completed,
-    /// even a read on a hung disk. So pass false if the file must close regardless of other disks.
+    /// even a read on a hung disk. So pass false if the loop also serves other disks; the loop then goes on
+    /// when this one hangs.
     /// </param>
     /// <exception cref="LoopFullException">The loop has no room.</exception>
     public BlockFile(BlockImage image, Loop loop, int maxOperations, bool isInTable = true)
-        : this(image.File, image.DirectAlignBytes, loop, maxOperations, isInTable) =>
-        _inline = image.IsInMemory ? new InlineResults(loop, this, maxOperations) : null;
+        : this(image.File, image.DirectAlignBytes, loop, maxOperations, isInTable)
+    {
+        if (image.IsInMemory)
+        {
+            _inline = new InlineResults(loop, this, maxOperations);
+        }
+        else if (!isInTable)
+        {
+            _disk = loop.QueueOf(image.Budget);
+            _writeFlags = image.MayBlockWriter ? EntryFlags.Async : EntryFlags.None;
+        }
+    }
 
     /// <summary>Attaches any open file to a loop; offsets and lengths need no alignment.</summary>
     /// <param name="file">The file; owned from now on, but not when this throws.</param>
@@ -90,7 +103,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
         int slot = Rent(completion);
         if (_inline is null)
         {
-            _loop.Submit(Entries.DataSync(_ringFile), this, (ulong)slot, isDisk: true);
+            Submit(Entries.DataSync(_ringFile), slot, lengthBytes: 0);
         }
         else
         {
@@ -201,7 +214,20 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
             _ => Entries.Write(
                 _ringFile, transfer.Buffer, transfer.OffsetBytes, transfer.Kind == TransferKind.WriteSync),
         };
-        _loop.Submit(entry, this, (ulong)slot, isDisk: true);
+        entry.Flags |= transfer.Kind == TransferKind.Read ? EntryFlags.None : _writeFlags;
+        Submit(entry, slot, buffer.LengthBytes);
+    }
+
+    private void Submit(in SubmissionEntry entry, int slot, int lengthBytes)
+    {
+        if (_disk is null)
+        {
+            _loop.Submit(entry, this, (ulong)slot, isDisk: true);
+        }
+        else
+        {
+            _disk.Submit(entry, lengthBytes, this, (ulong)slot);
+        }
     }
 
     private int TransferInline(in Transfer transfer, in IoBuffer buffer)

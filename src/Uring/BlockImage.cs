@@ -30,6 +30,7 @@ public sealed partial class BlockImage : IDisposable
     {
         Path = path;
         File = file;
+        Budget = RequestBudget.Of(path);
     }
 
     /// <summary>Path as given.</summary>
@@ -52,6 +53,12 @@ public sealed partial class BlockImage : IDisposable
     /// </summary>
     public int DirectAlignBytes { get; private set; } = 1;
 
+    /// <summary>The same for reads alone, which may be smaller if the file shares blocks.</summary>
+    public int ReadAlignBytes { get; private set; }
+
+    /// <summary>The type of its filesystem, such as xfs; null for a block device.</summary>
+    public string? Filesystem { get; private set; }
+
     /// <summary>Memory addresses must be multiples of this.</summary>
     public int MemoryAlignBytes { get; private set; } = 1;
 
@@ -65,7 +72,15 @@ public sealed partial class BlockImage : IDisposable
     public bool IsCached => !IsDirect || IsInMemory;
 
     /// <summary>Whether it is on tmpfs, where no operation waits for a disk.</summary>
-    internal bool IsInMemory { get; private set; }
+    internal bool IsInMemory => Filesystem == "tmpfs";
+
+    /// <summary>
+    /// Whether a write may wait for the journal while it is submitted. ext4 does so when it updates the
+    /// file's time; XFS hands such a write to a worker.
+    /// </summary>
+    internal bool MayBlockWriter => Filesystem is not (null or "xfs");
+
+    internal RequestBudget Budget { get; }
 
     internal FileHandle File { get; }
 
@@ -97,6 +112,7 @@ public sealed partial class BlockImage : IDisposable
         try
         {
             image.Lock(isShared);
+            image.KeepAccessTime();
             image.RefreshSize();
             image.ReadProperties(status);
             return image;
@@ -293,6 +309,10 @@ public sealed partial class BlockImage : IDisposable
         File.UnlocksAtClose = true;
     }
 
+    // A read that updates it waits for the journal. The kernel allows this only to the file's owner.
+    private void KeepAccessTime() => _ = Libc.FileControl(
+        File.Fd, Libc.SetFlags, Libc.FileControl(File.Fd, Libc.GetFlags, 0) | Libc.NoAccessTime);
+
     private unsafe void ReadProperties(in FileStatus status)
     {
         if (IsBlockDevice)
@@ -319,8 +339,9 @@ public sealed partial class BlockImage : IDisposable
             PhysicalBlockBytes = Math.Max(PhysicalBlockBytes, DirectAlignBytes);
         }
 
-        IsInMemory = !IsBlockDevice &&
-            new DriveInfo(System.IO.Path.GetFullPath(Path)).DriveFormat == "tmpfs";
+        ReadAlignBytes = IsDirect && status.DirectReadOffsetAlign > 0
+            ? (int)status.DirectReadOffsetAlign : DirectAlignBytes;
+        Filesystem = IsBlockDevice ? null : new DriveInfo(System.IO.Path.GetFullPath(Path)).DriveFormat;
         CanPunchHole = !IsReadOnly && ProbePunchHole();
     }
 

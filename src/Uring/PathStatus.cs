@@ -42,7 +42,9 @@ public static class PathStatus
 
     /// <summary>statx(2); 0 or −errno.</summary>
     internal static int Read(string path, out FileStatus status) =>
-        Read(path, flags: 0, FileStatus.MaskBasic | FileStatus.MaskDirectAlign, out status);
+        Read(
+            path, flags: 0,
+            FileStatus.MaskBasic | FileStatus.MaskDirectAlign | FileStatus.MaskDirectReadAlign, out status);
 
     private static unsafe int Read(string path, int flags, uint mask, out FileStatus status)
     {

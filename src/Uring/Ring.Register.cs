@@ -45,6 +45,15 @@ public sealed unsafe partial class Ring
             _file.Fd, (uint)RegisterOpcode.UnregisterProvidedBufferRing, &argument, 1);
     }
 
+    /// <summary>Limits the workers for file operations; returns the former limit, or −errno.</summary>
+    /// <param name="count">0 changes nothing.</param>
+    internal int SetWorkerLimit(int count)
+    {
+        int* limits = stackalloc int[] { count, 0 };
+        int result = Libc.RingRegister(_file.Fd, (uint)RegisterOpcode.MaxWorkers, limits, 2);
+        return result < 0 ? result : limits[0];
+    }
+
     /// <summary>Which opcodes this kernel knows, by number.</summary>
     public bool[] ProbeOpcodes()
     {

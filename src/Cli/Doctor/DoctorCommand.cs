@@ -4,7 +4,9 @@ using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
+using Ublk.Node.Disks;
 using Ublk.Node.Hosting;
 
 namespace Ublk.Cli.Doctor;
@@ -78,6 +80,7 @@ internal static class DoctorCommand
         string[] needed = own is { IsWitness: true } && parse.GetResult(s_need) is not { Implicit: false }
             ? [HostReport.Witness] : parse.GetValue(s_need)!;
         bool isWitness = needed.Contains(HostReport.Witness, StringComparer.Ordinal);
+        checks = [.. checks, .. isWitness ? [] : CheckReflinks(own, parse.GetValue(s_data))];
         HostReport report = HostReport.Of(checks, CheckDisk(parse.GetValue(s_data), isWitness), isWitness);
         string[] missing = report.MissingOf(needed);
         if (output.IsJson)
@@ -107,6 +110,24 @@ internal static class DoctorCommand
 
         return [new("disk", CheckReport.Warning, "not checked, though it is all that a witness needs",
             "name the data directory: qublk doctor --need witness --data /var/lib/qublk")];
+    }
+
+    // A node knows its disks. Before it exists, its data directory is the only one.
+    private static IEnumerable<CheckReport> CheckReflinks(NodeView? own, string? directory)
+    {
+        static CheckReport Lack(string? path, string advice) => new(
+            "snapshots", CheckReport.Warning, $"each is a full copy, because {path} has no reflinks", advice);
+
+        if (own is not null || directory is null)
+        {
+            return (own?.Disks ?? []).Where(disk => disk is { ReflinkAdvice: not null, IsDraining: false })
+                .Select(disk => Lack(disk.Path, disk.ReflinkAdvice!));
+        }
+
+        string data = Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory));
+        string? advice = ReflinkSupport.Probe(data, data)
+            ?.AdviceFor(DiskRecord.Usual[0], new DriveInfo(data).AvailableFreeSpace, replicaBytes: 0);
+        return advice is null ? [] : [Lack(data, $"once this host is a node: {advice}")];
     }
 
     private static int AfterPowerCut(string directory, long last, Output output)

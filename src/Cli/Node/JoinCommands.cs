@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Ublk.Cli.Backup;
 using Ublk.Cli.Help;
+using Ublk.Cli.Snapshot;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
@@ -131,6 +132,7 @@ internal sealed class JoinCommands
             await TwoNodeNotice.TellAsync(session);
         }
 
+        FullCopyNotice.Tell(session.Output, isNew && !node.IsWitness ? node.AllDisks() : []);
         return session.Answer(isNew, node, AdminJson.Default.NodeView, (view, output) => output.Say(
             $"{view.Name} ({view.Address}) is " + (isNew && request.Token is null
                 ? "the first node of a new cluster; to add nodes, create a token with 'qublk token create'"

@@ -138,6 +138,7 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         NamedSchedule after = await session.Cluster.CallAsync(set, wanted, session.Ended);
         if (!isOfBackups && !session.Output.IsJson && after.Matches is [_, ..] matched)
         {
+            await FullCopyNotice.TellAsync(session, matched);
             IReadOnlyList<VolumeView> all = await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended);
             ScheduleTables.Fits(
                 all.IntersectBy(matched, volume => volume.Name, StringComparer.Ordinal), session.Output);

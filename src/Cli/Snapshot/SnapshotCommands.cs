@@ -104,10 +104,20 @@ internal sealed class SnapshotCommands(CompletionNames names)
                 throw;
             }
         }
+        catch (CommandException refused) when (refused.Code == ExitCode.Failure)
+        {
+            await FullCopyNotice.TellAsync(session, request.Volumes);
+            throw;
+        }
         catch (OperationCanceledException) when (session.Ended.IsCancellationRequested)
         {
             return session.Output.Fail(ExitCode.Interrupted,
                 "stopped waiting; the snapshot may still be taken, see 'qublk snapshot list'");
+        }
+
+        if (isNew && found.Any(one => one.Method == SnapshotMethod.Copy))
+        {
+            await FullCopyNotice.TellAsync(session, request.Volumes, mostSnapshots: 1);
         }
 
         return session.Answer(isNew, new SnapshotsView(found, []), AdminJson.Default.SnapshotsView,

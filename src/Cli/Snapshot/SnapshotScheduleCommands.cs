@@ -32,6 +32,11 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
         VolumeView after = await (schedule is null
             ? session.Cluster.CallAsync(SnapshotApi.UnscheduleSnapshots.For(volume), session.Ended)
             : session.Cluster.CallAsync(SnapshotApi.ScheduleSnapshots.For(volume), schedule, session.Ended));
+        if (schedule is not null)
+        {
+            await FullCopyNotice.TellAsync(session, [volume]);
+        }
+
         return session.Answer(
             before?.SnapshotSchedule != after.SnapshotSchedule, after, AdminJson.Default.VolumeView,
             (view, output) =>

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Cli.Help;
+using Ublk.Cli.Snapshot;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -130,6 +131,7 @@ internal sealed class StandbyCommands(CompletionNames names)
                 $"Snapshot {kept} keeps them; to see them: qublk volume create NAME --from {name}@{kept}");
         }
 
+        await FullCopyNotice.TellAsync(session, standby.Volumes);
         using var wait = new CommandWait(session);
         if (wait.IsFull)
         {

@@ -54,6 +54,9 @@ internal sealed record DiskView
     /// <summary>Bytes that its replicas may still allocate.</summary>
     public long PromisedBytes { get; init; }
 
+    /// <summary>What to do on its node to get reflinks; null unless it is known to have none.</summary>
+    public string? ReflinkAdvice { get; init; }
+
     /// <summary>Number of replicas on it, according to the metadata.</summary>
     public int Replicas { get; init; }
 

@@ -36,7 +36,7 @@ internal sealed class NodeDisk(
     private volatile DiskSurvey _last = DiskSurvey.Empty;
     private volatile Reading? _read;
     private volatile Pending? _check, _change, _lateSurvey;
-    private volatile string? _filesystem;
+    private volatile ReflinkSupport? _reflinks;
 
     public string Name => name;
 
@@ -48,8 +48,10 @@ internal sealed class NodeDisk(
     /// <summary>Lets other work on it yield likewise.</summary>
     public BackgroundPace Background => new(Contention, time);
 
-    /// <summary>Whether its kind of filesystem never shares blocks; false before the first survey.</summary>
-    public bool LacksReflinks => _filesystem is "ext2" or "ext3" or "ext4" or "f2fs" or "tmpfs";
+    /// <summary>Null until a survey has found out.</summary>
+    public ReflinkSupport? Reflinks => _reflinks;
+
+    public bool LacksReflinks => _reflinks is { HasReflinks: false };
 
     public bool IsHung => Outlasts(_check, s_hangLimit) || Outlasts(_lateSurvey, s_hangLimit);
 
@@ -138,7 +140,7 @@ internal sealed class NodeDisk(
         try
         {
             DiskSurvey survey = isBrief ? RecentSurvey() : Read();
-            _filesystem ??= new DriveInfo(folder).DriveFormat;
+            _reflinks ??= ReflinkSupport.Probe(Path.GetDirectoryName(folder)!, folder);
             return survey;
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)

@@ -38,9 +38,8 @@ internal sealed record ClonePlan(
                 "ask for more");
         }
 
-        // Smaller blocks may need direct writes that a file with shared blocks refuses. Damage of the volume
-        // may lie in blocks that the snapshot shares.
-        bool mayShare = request.BlockBytes >= found.Volume.BlockBytes && !found.Volume.ImageDamage().Any();
+        // Damage of the volume may lie in blocks that the snapshot shares.
+        bool mayShare = !found.Volume.ImageDamage().Any();
         FoundCopy[] copies =
             [.. found.Copies.Where(copy => mayShare && copy.Stored.Record.Method == SnapshotMethod.Reflink)];
         if (copies.Length > 0 && !request.HasChecksums && !found.Volume.HasChecksums)

@@ -36,7 +36,7 @@ internal sealed class StandbyCreation(
         await SetDemotedAsync(writable, isDemoted: true);
         try
         {
-            return await BeginAsync(members, old, source.Id);
+            return await BeginAsync(members, old, source);
         }
         catch
         {
@@ -92,7 +92,7 @@ internal sealed class StandbyCreation(
         },
     };
 
-    private async Task<StandbyRecord> BeginAsync(Member[] members, VolumeRecord[] old, string cluster)
+    private async Task<StandbyRecord> BeginAsync(Member[] members, VolumeRecord[] old, SourceCluster source)
     {
         List<StandbyMember> made = [];
         foreach (Member member in members)
@@ -100,12 +100,13 @@ internal sealed class StandbyCreation(
             made.Add(new((member.Old ?? await CreateAsync(member)).Id, member.Source.Id, member.Source.Name));
         }
 
+        await RequireFitAsync(made, source);
         bool hasDiverged = (await Task.WhenAll(members.Select(HasDivergedAsync))).Contains(true);
         string? diverged = hasDiverged ? await KeepAsync(old) : null;
         CommonPoint?[] common = [.. members.Select(member => member.Common)];
         var standby = new StandbyRecord
         {
-            Id = HexIds.NextText(), Members = made, Access = request.Access!, SourceCluster = cluster,
+            Id = HexIds.NextText(), Members = made, Access = request.Access!, SourceCluster = source.Id,
             Policy = request.ApplyTo(new()), Diverged = diverged,
             Point = StandbyRules.FirstPoint(old, common, diverged, time.GetUtcNow()),
         };
@@ -134,6 +135,30 @@ internal sealed class StandbyCreation(
         _created.Add(State.VolumeWithId(view.Id) ??
             throw new CommandException(ExitCode.NotFound, $"volume {view.Name} was deleted meanwhile"));
         return _created[^1];
+    }
+
+    // Without a snapshot of its first point, a standby begins no second round.
+    private async Task RequireFitAsync(List<StandbyMember> members, SourceCluster source)
+    {
+        ObservedCluster observed = await _cluster.ReadAsync(CancellationToken.None);
+        foreach (StandbyMember member in members)
+        {
+            if (observed.State.VolumeWithId(member.Volume) is { } volume &&
+                new FullCopies(volume, observed) is var copies &&
+                copies.Of(volume.Configuration.SizeBytes) is { Count: 0 } &&
+                copies.Of(await DataBytesAsync(member, source)) is { Count: 0 } fit)
+            {
+                throw copies.Refusal(fit);
+            }
+        }
+    }
+
+    private async Task<long> DataBytesAsync(StandbyMember member, SourceCluster source)
+    {
+        IReadOnlyList<ReadingView> cuts = await source.CallAsync(
+            SourceApi.CutSources, new SourceRequest([member.Source]), CancellationToken.None);
+        await using var reading = new SnapshotReading(source.Client, cuts[0], time);
+        return (await reading.DataAsync(CancellationToken.None)).Sum(range => range.LengthBytes);
     }
 
     private async Task<bool> HasDivergedAsync(Member member)

@@ -31,7 +31,6 @@ internal sealed partial class NodeReplicas
             Problem = isOpen ? null : other ?? served.Problem ?? "it is being opened",
             Fault = other is null ? served.Fault : ReplicaFault.WrongReplica,
             Damage = served.Damage,
-            CopiesFully = isOpen && !served.MayShareBlocks,
             MissingRegions = served.MissingRegions,
             IsVoided = served.IsVoided,
             Configuration = served.Configuration,
@@ -128,13 +127,16 @@ internal sealed partial class NodeReplicas
         return status with
         {
             AllocatedBytes = bytes, WrittenAt = survey.WrittenAt[status.Image],
-            CopiesFully = status.CopiesFully || disk.LacksReflinks,
+            CopiesFully = disk.LacksReflinks,
         };
     }
 
     private DiskView ViewOf(NodeDisk disk, DiskSurvey survey, ClusterState state)
     {
         DiskHealth health = disk.Health;
+        long promisedBytes = _room.Read(state, disk, survey).PromisedBytes;
+        DiskRecord? record = (state.Node(_directory.Identity!.Node)?.Disks ?? DiskRecord.Usual)
+            .FirstOrDefault(one => one.Name == disk.Name);
         return new DiskView
         {
             Node = _directory.Identity!.Name,
@@ -144,7 +146,9 @@ internal sealed partial class NodeReplicas
             Problem = health.Problem,
             FreeBytes = survey.FreeBytes,
             TotalBytes = survey.TotalBytes,
-            PromisedBytes = _room.Read(state, disk, survey).PromisedBytes,
+            PromisedBytes = promisedBytes,
+            ReflinkAdvice = record is null ? null : disk.Reflinks?.AdviceFor(
+                record, survey.FreeBytes - promisedBytes, survey.AllocatedBytes.Values.Sum() + promisedBytes),
         };
     }
 }

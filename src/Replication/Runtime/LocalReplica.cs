@@ -114,8 +114,8 @@ internal sealed class LocalReplica : IReplicaHome
     /// <summary>Whether automatic reopening is suspended.</summary>
     public bool IsHeld { get; set; }
 
-    /// <summary>Whether its files are being opened by another thread.</summary>
-    public bool IsOpening { get; private set; }
+    /// <summary>Whether its files are being opened or closed by another thread.</summary>
+    public bool IsBusy { get; private set; }
 
     /// <summary>
     /// Whether it failed a request and must reopen its files, because the open handles may keep failing.
@@ -128,8 +128,8 @@ internal sealed class LocalReplica : IReplicaHome
     /// <summary>Whether messages can be given to it.</summary>
     public bool IsOpen => Driver is { IsStopped: false };
 
-    /// <summary>Whether its files are neither in use nor being opened.</summary>
-    public bool IsClosed => Driver is null && !IsOpening;
+    /// <summary>Whether its files are closed, and no other thread works on them.</summary>
+    public bool IsClosed => Driver is null && !IsBusy;
 
     /// <summary>Completes when its files are closed, and no other thread is opening them.</summary>
     public Task Closed
@@ -288,9 +288,21 @@ internal sealed class LocalReplica : IReplicaHome
 
     void IReplicaHome.OnReplicaQuiet(ReplicaDriver driver)
     {
+        Action close = driver.Files.KeepOpen();
         driver.Dispose();
         Driver = null;
-        OnClosed();
+        IsBusy = true;
+        _ = OpeningQueue.RunAsync(Image, () =>
+        {
+            close();
+            _ = _loop.Post(() =>
+            {
+                _turn.Begin();
+                IsBusy = false;
+                OnClosed();
+                _turn.End();
+            });
+        });
     }
 
     private void OnClosed()
@@ -302,7 +314,7 @@ internal sealed class LocalReplica : IReplicaHome
 
     private void Open()
     {
-        IsOpening = true;
+        IsBusy = true;
         LocalReplicaSettings settings = _settings;
         _ = OpeningQueue.RunAsync(Image, () =>
         {
@@ -339,7 +351,7 @@ internal sealed class LocalReplica : IReplicaHome
     private void OnOpened(ReplicaFiles? files, Exception? failure)
     {
         _turn.Begin();
-        IsOpening = false;
+        IsBusy = false;
         ReplicaFault fault = failure is null ? ReplicaFault.None : ReplicaFaults.Of(failure);
         Meter.FailedCount += fault is ReplicaFault.DiskFailed or ReplicaFault.NoSpace ? 1 : 0;
         string? refusal = files is null ? null : _owner.RefusalOf(this, files);

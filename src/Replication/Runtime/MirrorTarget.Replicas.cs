@@ -43,7 +43,7 @@ public sealed partial class MirrorTarget
         {
             text += _replicas[place].Driver is { } driver
                 ? $"\n{place}: {driver.Describe()}, connected {Links[place].IsOpen}"
-                : $"\n{place}: closed, opening {_replicas[place].IsOpening}";
+                : $"\n{place}: closed, busy {_replicas[place].IsBusy}";
         }
 
         return text;

@@ -3,8 +3,8 @@ using System.Collections.Concurrent;
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
-/// Opens the replicas of a directory a few at a time, in order, and outside the thread pool. Thousands at
-/// once would keep a daemon that starts from sending its heartbeats.
+/// Opens and closes the replicas of a directory a few at a time, in order, and outside the thread pool.
+/// Thousands at once would keep a daemon that starts from sending its heartbeats.
 /// </summary>
 internal static class OpeningQueue
 {
@@ -12,15 +12,15 @@ internal static class OpeningQueue
 
     private static readonly ConcurrentDictionary<string, SemaphoreSlim> s_turns = new(StringComparer.Ordinal);
 
-    /// <param name="open">May block.</param>
-    public static async Task RunAsync(string image, Action open)
+    /// <param name="work">May block.</param>
+    public static async Task RunAsync(string image, Action work)
     {
         SemaphoreSlim turns = s_turns.GetOrAdd(Path.GetDirectoryName(image) ?? "", _ => new(AtOnce));
         await turns.WaitAsync().ConfigureAwait(false);
         try
         {
             await Task.Factory.StartNew(
-                open, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)
+                work, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)
                 .ConfigureAwait(false);
         }
         finally

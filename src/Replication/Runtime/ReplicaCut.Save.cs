@@ -31,15 +31,14 @@ public sealed partial class ReplicaCut
         string imagePath, string versionsPath, Func<long, bool> hasRoom, BackgroundPace pace,
         CancellationToken cancellationToken)
     {
-        bool mayClone = _driver.Replica.MayShareBlocks;
         List<ByteRange>? changed = Predecessor is null ? null : _table.ChangedSince(Predecessor.Mark);
         return SnapshotWriter.CreateAsync(
-            imagePath, versionsPath, _table, mayClone && changed is not null ? Predecessor : null, hasRoom,
+            imagePath, versionsPath, _table, changed is not null ? Predecessor : null, hasRoom,
             WriteAsync);
 
         async Task<SaveMethod> WriteAsync(SnapshotWriter writer, bool hasSums)
         {
-            bool isCloned = mayClone && await CloneAsync(writer, cancellationToken).ConfigureAwait(false);
+            bool isCloned = await CloneAsync(writer, cancellationToken).ConfigureAwait(false);
 
             // Where nothing has changed, the predecessor's checksums tell of lost data.
             IReadOnlyList<ByteRange> data =
@@ -52,9 +51,9 @@ public sealed partial class ReplicaCut
                     cloned < SizeBytes ? [new ByteRange(cloned, SizeBytes - cloned)] : []);
                 await this.ReadEachAsync(rest, writer.Put, pace, cancellationToken).ConfigureAwait(false);
             }
-            else if (data.Sum(range => range.LengthBytes) > SpaceBytes)
+            else
             {
-                await RequireSpaceAsync(data, pace, cancellationToken).ConfigureAwait(false);
+                await this.RequireSpaceAsync(data, SpaceBytes, pace, cancellationToken).ConfigureAwait(false);
             }
 
             // Versions tell only regions. Until the sync, a block that was put back still seems shared.
@@ -70,23 +69,6 @@ public sealed partial class ReplicaCut
                 isCloned ? writer.Sum : (ImageReading.Use)writer.Put + writer.Sum, pace, cancellationToken)
                 .ConfigureAwait(false);
             return isCloned ? SaveMethod.Reflink : SaveMethod.Copy;
-        }
-    }
-
-    // A copy leaves out the blocks that were written with zeros, so only reading tells whether it fits.
-    private Task RequireSpaceAsync(
-        IReadOnlyList<ByteRange> data, BackgroundPace pace, CancellationToken cancellationToken)
-    {
-        long neededBytes = 0;
-        return this.ReadEachAsync(data, Count, pace, cancellationToken);
-
-        void Count(long offsetBytes, ReadOnlySpan<byte> bytes)
-        {
-            neededBytes += DataRanges.Differences(bytes, []).Sum(run => run.IsZeros ? 0 : run.Length);
-            if (neededBytes > SpaceBytes)
-            {
-                throw new CopyTooLargeException(data.Sum(range => range.LengthBytes));
-            }
         }
     }
 

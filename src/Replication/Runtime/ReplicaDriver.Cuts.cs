@@ -8,10 +8,6 @@ internal sealed partial class ReplicaDriver
     /// <summary>Its loop.</summary>
     public Uring.Loop Loop => _loop;
 
-    /// <summary>Once a file shares blocks, XFS takes direct writes only in whole blocks of its own.</summary>
-    public bool MayShareBlocks =>
-        !Image.IsDirect || Files.Opened.Superblock.LogicalBlockBytes >= Image.PhysicalBlockBytes;
-
     /// <summary>Takes a new cut.</summary>
     public void Add(CutDriver cut) => _cuts.Add(cut);
 

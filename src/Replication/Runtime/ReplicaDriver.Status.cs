@@ -25,6 +25,8 @@ internal sealed partial class ReplicaDriver
 
     DiskMeter IReplicaImageOwner.Meter => _home.Meter;
 
+    long IReplicaImageOwner.SizeBytes => Machine.State.SizeBytes;
+
     /// <summary>The machine's state, for diagnosing a failure.</summary>
     public string Describe() =>
         $"{OperationCount} operations, A {Machine.Applied}, D {Machine.Durable}, C {Machine.Committed}, " +

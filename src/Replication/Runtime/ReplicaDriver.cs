@@ -57,14 +57,14 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         _metadata = OpenMetadata();
         try
         {
-            _image = new ReplicaImage(files.Image, loop, this);
+            _image = new ReplicaImage(files.Image, options.BlockBytes, loop, this);
             IoBuffer checksums = default;
             if (files.Checksums is { } file)
             {
                 int bytes = ReplicaMachine.MemoryForChecksums(options, ChecksumPagesAtOnce);
                 _checksumMemory = MemoryMapping.Allocate(bytes);
                 checksums = _checksumMemory.Slice(0, bytes);
-                _checksums = new ReplicaImage(file, loop, this);
+                _checksums = new ReplicaImage(file, ChecksumFile.PageBytes, loop, this);
             }
 
             Machine = new ReplicaMachine(
@@ -215,7 +215,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         TellIfQuiet();
     }
 
-    /// <summary>Closes the files; no I/O may be in flight.</summary>
+    /// <summary>Leaves the loop, after <see cref="ReplicaFiles.KeepOpen"/>. It must be quiet.</summary>
     public void Dispose()
     {
         if (_isDisposed)
@@ -230,7 +230,6 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         _checksums?.Dispose();
         _checksumMemory?.Dispose();
         _metadata.Dispose();
-        _files.CloseLive();
         _record.Dispose();
     }
 

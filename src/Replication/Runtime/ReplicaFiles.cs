@@ -162,18 +162,24 @@ public sealed class ReplicaFiles : IDisposable
         }
     }
 
-    /// <summary>Unmaps the live page and all memory; the other files are closed by their owners.</summary>
-    internal void CloseLive()
+    /// <summary>Keeps the files open beyond their driver's end, since closing may block.</summary>
+    /// <returns>Closes them, on any thread.</returns>
+    internal Action KeepOpen()
     {
-        Watch.Dispose();
-        Live.Dispose();
-        Unwritten.Dispose();
+        Action release = Checksums?.KeepOpen() + Metadata.KeepOpen() + Image.KeepOpen();
+        return () =>
+        {
+            Dispose();
+            release();
+        };
     }
 
     /// <summary>Closes all files, if no driver has taken them over.</summary>
     public void Dispose()
     {
-        CloseLive();
+        Watch.Dispose();
+        Live.Dispose();
+        Unwritten.Dispose();
         Checksums?.Dispose();
         Metadata.Dispose();
         Image.Dispose();
@@ -189,7 +195,7 @@ public sealed class ReplicaFiles : IDisposable
     // Falls back to the page cache if direct I/O needs larger blocks than the volume's.
     private static BlockImage Fitting(BlockImage image, int blockBytes, DirectMode direct)
     {
-        if (image.DirectAlignBytes <= blockBytes)
+        if (image.ReadAlignBytes <= blockBytes)
         {
             return image;
         }
@@ -198,7 +204,7 @@ public sealed class ReplicaFiles : IDisposable
         {
             throw new BlockImageException(BlockImageError.NotDirect,
                 $"{image.Path} supports direct I/O only in blocks of " +
-                $"{image.DirectAlignBytes} bytes, but the volume uses {blockBytes}; use --direct off");
+                $"{image.ReadAlignBytes} bytes, but the volume uses {blockBytes}; use --direct off");
         }
 
         string path = image.Path;

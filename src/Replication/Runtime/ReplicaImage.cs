@@ -13,6 +13,9 @@ internal interface IReplicaImageOwner
     /// <summary>Counts the operations.</summary>
     DiskMeter Meter { get; }
 
+    /// <summary>The volume's size.</summary>
+    long SizeBytes { get; }
+
     /// <summary>An operation ended.</summary>
     /// <param name="operation">The operation; for zeros written in pieces, the remaining range.</param>
     /// <param name="result">Bytes of a read or write, 0 of another operation, or −errno.</param>
@@ -48,6 +51,9 @@ internal readonly record struct ImageOperation(
 
     /// <summary>Whether it counts among the background copies on its disk.</summary>
     public bool IsBackground { get; init; }
+
+    /// <summary>Whether <see cref="PartialBlocks"/> has made it for another operation.</summary>
+    public bool IsPiece { get; init; }
 }
 
 /// <summary>
@@ -67,19 +73,26 @@ internal sealed class ReplicaImage : IDisposable
     private readonly IReplicaImageOwner _owner;
     private readonly Queue<ImageOperation> _waiting = new();
     private readonly MemoryMapping _zeros = MemoryMapping.Allocate(FillBytes);
+    private readonly PartialBlocks? _partial;
     private bool _canPunch;
     private bool _canZero = true;
 
     /// <summary>Puts an image on a loop.</summary>
     /// <param name="image">The image; owned from now on, but not when this throws.</param>
+    /// <param name="blockBytes">The smallest unit of its operations.</param>
     /// <param name="loop">The loop; the caller is its thread.</param>
     /// <exception cref="LoopFullException">The loop is at capacity.</exception>
-    public ReplicaImage(BlockImage image, Loop loop, IReplicaImageOwner owner)
+    public ReplicaImage(BlockImage image, int blockBytes, Loop loop, IReplicaImageOwner owner)
     {
         _loop = loop;
         _owner = owner;
         _canPunch = image.CanPunchHole;
-        _file = new BlockFile<Ending>(image, loop, MaxInFlight, isInTable: false);
+        bool isPartial = image is { IsDirect: true, Filesystem: "xfs" } &&
+            blockBytes < PartialBlocks.BlockBytes;
+        _file = new BlockFile<Ending>(
+            image, loop, MaxInFlight + (isPartial ? PartialBlocks.MaxEdges : 0), isInTable: false);
+        _partial = !isPartial ? null : new PartialBlocks(
+            () => owner.SizeBytes, piece => Issue(piece), (operation, result) => Finish(operation, result));
     }
 
     /// <summary>Operations in flight.</summary>
@@ -110,6 +123,7 @@ internal sealed class ReplicaImage : IDisposable
     public void Dispose()
     {
         _file.Dispose();
+        _partial?.Dispose();
         _zeros.Dispose();
     }
 
@@ -117,7 +131,15 @@ internal sealed class ReplicaImage : IDisposable
     {
         InFlightCount++;
         _owner.Meter.InFlightCount++;
-        Issue(operation with { BeganAt = _loop.RoundNs });
+        ImageOperation begun = operation with { BeganAt = _loop.RoundNs };
+        if (_partial is not null && PartialBlocks.IsPartial(begun))
+        {
+            _partial.Start(begun);
+        }
+        else
+        {
+            Issue(begun);
+        }
     }
 
     private void Issue(in ImageOperation operation)
@@ -135,9 +157,9 @@ internal sealed class ReplicaImage : IDisposable
     private void Impair(ImageOperation operation, DiskImpairment harm)
     {
         harm.BeginHit();
-        _loop.Schedule(new LoopTimer(Finish), harm.Delay);
+        _loop.Schedule(new LoopTimer(OnDelayed), harm.Delay);
 
-        void Finish()
+        void OnDelayed()
         {
             if (harm.FinishHit() is > 0 and int error)
             {
@@ -170,7 +192,9 @@ internal sealed class ReplicaImage : IDisposable
                 _file.Read(operation.Buffer, operation.OffsetBytes, ending);
                 break;
             case ImageAction.Write:
-                _file.Write(operation.Buffer, operation.OffsetBytes, dataSync: false, ending);
+                // A volume's last block may be short. Only a sync then shows whether the write has failed.
+                bool mayBeCached = operation.IsPiece && PartialBlocks.IsPartial(operation);
+                _file.Write(operation.Buffer, operation.OffsetBytes, dataSync: mayBeCached, ending);
                 break;
             case ImageAction.Sync:
                 _file.DataSync(ending);
@@ -205,6 +229,18 @@ internal sealed class ReplicaImage : IDisposable
             return;
         }
 
+        if (operation.IsPiece)
+        {
+            _partial!.OnEnded(operation, result);
+        }
+        else
+        {
+            Finish(operation, result);
+        }
+    }
+
+    private void Finish(in ImageOperation operation, int result)
+    {
         InFlightCount--;
         if (_waiting.TryDequeue(out ImageOperation next))
         {

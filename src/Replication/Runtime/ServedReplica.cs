@@ -125,9 +125,6 @@ public sealed class ServedReplica : IReplicaOwner
     public Task<ReplicaCut> CutAsync(StreamPoint after, string sidePath, long roomBytes) =>
         ReplicaCut.BeginAsync(_loop, Replica, after, sidePath, roomBytes);
 
-    /// <summary>Whether it is open, and its image may share blocks with other files. Any thread.</summary>
-    public bool MayShareBlocks => Replica.Driver?.MayShareBlocks == true;
-
     /// <summary>Counts its I/O. Any thread.</summary>
     public DiskMeter Meter => Replica.Meter;
 

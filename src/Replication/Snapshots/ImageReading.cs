@@ -26,4 +26,25 @@ public static class ImageReading
                 cancellationToken).ConfigureAwait(false);
         }
     }
+
+    /// <summary>
+    /// Checks that a full copy fits. It leaves out blocks of zeros, so in doubt the data is read.
+    /// </summary>
+    /// <exception cref="CopyTooLargeException">It does not fit.</exception>
+    internal static Task RequireSpaceAsync(
+        this IFrozenImage image, IReadOnlyList<ByteRange> data, long spaceBytes, BackgroundPace pace,
+        CancellationToken cancellationToken)
+    {
+        long dataBytes = data.Sum(range => range.LengthBytes), neededBytes = 0;
+        return image.ReadEachAsync(dataBytes > spaceBytes ? data : [], Count, pace, cancellationToken);
+
+        void Count(long offsetBytes, ReadOnlySpan<byte> bytes)
+        {
+            neededBytes += DataRanges.Differences(bytes, []).Sum(run => run.IsZeros ? 0 : run.Length);
+            if (neededBytes > spaceBytes)
+            {
+                throw new CopyTooLargeException(dataBytes);
+            }
+        }
+    }
 }

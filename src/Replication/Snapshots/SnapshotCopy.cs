@@ -13,8 +13,11 @@ public sealed class SnapshotCopy(IFrozenImage source, byte[] versions)
 {
     private readonly ChangeTable _table = VersionsFile.Decode(versions, "a file of versions");
 
-    /// <summary>The replica's image, which may change meanwhile; null if it must share no blocks.</summary>
-    public string? ReplicaImage { get; init; }
+    /// <summary>The replica's image, which may change meanwhile.</summary>
+    public required string ReplicaImage { get; init; }
+
+    /// <summary>The space that a full copy may take. A larger one fails before its first write.</summary>
+    public long SpaceBytes { get; init; } = long.MaxValue;
 
     /// <summary>
     /// The replica's next newer snapshot, or else its next older one, with sound checksums; null for none.
@@ -29,9 +32,10 @@ public sealed class SnapshotCopy(IFrozenImage source, byte[] versions)
         CancellationToken cancellationToken)
     {
         IReadOnlyList<ByteRange> data = await source.DataAsync(cancellationToken).ConfigureAwait(false);
-        using FileHandle? live = ReplicaImage is null ? null : FileHandle.Open(ReplicaImage, FileAccess.Read);
+        await source.RequireSpaceAsync(data, SpaceBytes, pace, cancellationToken).ConfigureAwait(false);
+        using FileHandle live = FileHandle.Open(ReplicaImage, FileAccess.Read);
         List<ByteRange>? later = Neighbour?.Table.ChangedSince(_table.Mark);
-        List<ByteRange>? changed = live is null || Neighbour is null ? null
+        List<ByteRange>? changed = Neighbour is null ? null
             : later ?? _table.ChangedSince(Neighbour.Mark);
         return await SnapshotWriter.CreateAsync(
             imagePath, versionsPath, _table, changed is null ? null : Neighbour, hasRoom, WriteAsync)

@@ -13,7 +13,7 @@ public sealed class ReplicaLiveFile : IDisposable
 
     private ReplicaLiveFile(string path, MemoryMapping mapping)
     {
-        _path = path;
+        _path = TargetOf(path); // The link lies on the replica's disk, which a loop must not wait for.
         _mapping = mapping;
         Page = new LivePage<MappedLiveMemory>(new MappedLiveMemory(mapping));
     }

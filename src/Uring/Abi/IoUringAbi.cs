@@ -129,6 +129,7 @@ internal enum RegisterOpcode : uint
     FilesUpdate2 = 14,
     Buffers2 = 15,
     BuffersUpdate = 16,
+    MaxWorkers = 19,
     ProvidedBufferRing = 22,
     UnregisterProvidedBufferRing = 23,
 }

@@ -19,6 +19,7 @@ internal static unsafe partial class Libc
     public const int Exclusive = 0x80;
     private const int DirectOnX64 = 0x4000;
     private const int DirectOnArm64 = 0x10000;
+    public const int NoAccessTime = 0x40000;
     public const int CloseOnExec = 0x80000;
     public const int NonBlocking = 0x800;
 
@@ -262,6 +263,7 @@ internal struct FileStatus
     public const uint MaskBasic = 0x7FF;
     public const uint MaskMount = 0x1000;
     public const uint MaskDirectAlign = 0x2000;
+    public const uint MaskDirectReadAlign = 0x20000;
     public const int EmptyPath = 0x1000;
     public const ushort TypeMask = 0xF000;
     public const ushort TypeBlockDevice = 0x6000;
@@ -281,6 +283,7 @@ internal struct FileStatus
     [FieldOffset(144)] public ulong Mount;
     [FieldOffset(152)] public uint DirectMemoryAlign;
     [FieldOffset(156)] public uint DirectOffsetAlign;
+    [FieldOffset(180)] public uint DirectReadOffsetAlign;
 }
 
 /// <summary><c>struct statx_timestamp</c>.</summary>

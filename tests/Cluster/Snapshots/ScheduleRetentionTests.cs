@@ -87,9 +87,12 @@ public sealed class ScheduleRetentionTests
             TestNode node = cluster.Nodes.First(one => one != leader);
             _ = await ServeAsync(node, "big", mebibytes: 8);
             byte[] bytes = await ServeAsync(node, "db", mebibytes: 2);
-            Outcome big = (await node.TypeAsync("snapshot schedule set big --yearly 24")).Done();
+            (await node.TypeAsync("snapshot schedule set big --yearly 24")).Refused(1, "none fits");
+            (await node.TypeAsync("snapshot schedule set big --name b --yearly 24")).Refused(1, "disk add");
+            (await node.TypeAsync("volume label big size=big")).Done();
+            Outcome big = await node.TypeAsync("snapshot schedule set --name b -l size=big --yearly 24");
             await node.TellsAsync("big", "snapshot-overdue");
-            Assert.Contains("none fits", big.Error);
+            Assert.Contains("none fits", big.Done().Error);
             Assert.Contains(
                 "about 3 fit", (await node.TypeAsync("snapshot schedule set db --name a --yearly 35")).Error);
             await node.TellsAsync("db", "snapshots-too-few");

@@ -69,6 +69,7 @@ public sealed partial class AbiConstantTests
           FilesUpdate2 IORING_REGISTER_FILES_UPDATE2
           Buffers2 IORING_REGISTER_BUFFERS2
           BuffersUpdate IORING_REGISTER_BUFFERS_UPDATE
+          MaxWorkers IORING_REGISTER_IOWQ_MAX_WORKERS
           ProvidedBufferRing IORING_REGISTER_PBUF_RING
           UnregisterProvidedBufferRing IORING_UNREGISTER_PBUF_RING
         ResourceRegister
@@ -134,6 +135,7 @@ public sealed partial class AbiConstantTests
           ReadOnly O_RDONLY
           ReadWrite O_RDWR
           Exclusive O_EXCL
+          NoAccessTime O_NOATIME
           DirectOnX64 O_DIRECT
           DirectOnArm64 own
           CloseOnExec O_CLOEXEC
@@ -171,6 +173,7 @@ public sealed partial class AbiConstantTests
           MaskBasic STATX_BASIC_STATS
           MaskMount STATX_MNT_ID
           MaskDirectAlign STATX_DIOALIGN
+          MaskDirectReadAlign STATX_DIO_READ_ALIGN
           EmptyPath AT_EMPTY_PATH
           TypeMask S_IFMT
           TypeRegular S_IFREG

@@ -119,6 +119,7 @@ public sealed class AbiLayoutTests
           Mount stx_mnt_id
           DirectMemoryAlign stx_dio_mem_align
           DirectOffsetAlign stx_dio_offset_align
+          DirectReadOffsetAlign stx_dio_read_offset_align
         UblkDeviceInfo ublksrv_ctrl_dev_info
           QueueCount nr_hw_queues
           QueueDepth queue_depth

@@ -34,11 +34,16 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
         routes.Map(SnapshotApi.DeleteBackupSchedule, call => DeleteAsync(call, isOfBackups: true));
     }
 
-    public Task<VolumeView> ScheduleSnapshotsAsync(
+    public async Task<VolumeView> ScheduleSnapshotsAsync(
         string volume, SnapshotScheduleSettings? schedule, CancellationToken cancellationToken)
     {
         SnapshotScheduleRecord? wanted = schedule is null ? null : SnapshotRules.RecordOf(schedule);
-        return ChangeAsync(
+        if (wanted is not null)
+        {
+            await RequireFitAsync([volume], cancellationToken);
+        }
+
+        return await ChangeAsync(
             volume,
             record => record.SnapshotSchedule == wanted ? null : new ScheduleSnapshots(volume, wanted),
             cancellationToken);
@@ -93,8 +98,28 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
             Snapshots = request.Snapshots is { } snapshots ? SnapshotRules.RecordOf(snapshots) : null,
             Backups = request.Backups is { } backups ? RecordOf(backups) with { Name = name } : null,
         };
+        if (wanted.Snapshots is not null && request.Volumes is [_, ..] named)
+        {
+            await RequireFitAsync(named, call.Ended);
+        }
+
         _ = await cluster.ExecuteAsync(new SetSchedule(name, wanted.Backups is not null, wanted), call.Ended);
         return ViewOf(wanted, cluster.Metadata.State);
+    }
+
+    // The schedules of a volume that has outgrown its space can still be changed.
+    private async Task RequireFitAsync(IEnumerable<string> volumes, CancellationToken ended)
+    {
+        ObservedCluster observed = await cluster.ReadAsync(ended, QueryTimeout.Short);
+        foreach (VolumeRecord volume in volumes.Select(name => ClusterAccess.VolumeIn(observed.State, name)))
+        {
+            var copies = new FullCopies(volume, observed);
+            if (volume.RetentionRules(observed.State) is [] && copies.OfImages() is { Count: 0 } fit &&
+                copies.OfExisting() is not { Count: > 0 })
+            {
+                throw copies.Refusal(fit);
+            }
+        }
     }
 
     // The check comes first, because the command would raise the cluster's level even if it finds nothing.

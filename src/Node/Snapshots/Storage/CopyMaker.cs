@@ -62,9 +62,11 @@ internal sealed class CopyMaker(SnapshotStore store, IRpcClient nodes, VolumeSer
         var files = new SnapshotFiles(replica.Image + SnapshotFiles.Suffix, HexIds.NextText());
         await using var source = new ReplicatedImage(nodes, host, new(volume.Id, snapshot.Id), fetch.Replica);
         await using SavedImage? neighbour = await store.NeighbourAsync(name, snapshot.TakenAt);
+        SnapshotQuota quota = store.Quota(disk);
         var copy = new SnapshotCopy(source, await source.VersionsAsync(ending))
         {
-            Neighbour = neighbour, ReplicaImage = replica.MayShareBlocks ? replica.Image : null,
+            Neighbour = neighbour, ReplicaImage = replica.Image,
+            SpaceBytes = disk.LacksReflinks ? quota.SpareBytes : long.MaxValue,
         };
         files.MakeFolder();
         try
@@ -76,12 +78,21 @@ internal sealed class CopyMaker(SnapshotStore store, IRpcClient nodes, VolumeSer
                 throw new IOException("the new copy does not have the snapshot's digest");
             await store.AddAsync(kept, disk);
         }
+        catch (CopyTooLargeException)
+        {
+            throw NoSpace(quota, quota.SpareBytes);
+        }
         catch
         {
             files.Delete();
             throw;
         }
     }
+
+    private static NoRoomException NoSpace(SnapshotQuota quota, long availableBytes) => new(
+        $"it does not fit: snapshots may take {Sizes.Format(quota.LimitBytes)} there ('serve " +
+        $"--snapshot-room'), and a copy must leave {Sizes.Format(2 * quota.ReserveBytes)} free",
+        availableBytes);
 
     private Func<long, bool> RoomOn(NodeDisk disk)
     {
@@ -91,10 +102,7 @@ internal sealed class CopyMaker(SnapshotStore store, IRpcClient nodes, VolumeSer
         {
             used += bytes;
             (quota, lookedAt) = used - lookedAt > LookBytes ? (store.Quota(disk), used) : (quota, lookedAt);
-            return used <= room && quota.SpareBytes > 0 ? true : throw new NoRoomException(
-                $"it does not fit: snapshots may take {Sizes.Format(quota.LimitBytes)} there ('serve " +
-                $"--snapshot-room'), and a copy must leave {Sizes.Format(2 * quota.ReserveBytes)} free",
-                room);
+            return used <= room && quota.SpareBytes > 0 ? true : throw NoSpace(quota, room);
         };
     }
 }
