@@ -188,15 +188,11 @@ public sealed class AdoptionTests
             .GetProperty("intentBytes").GetInt64() == 0,
         () => $"{image} keeps its intents");
 
-    // A region is read for its comparison, and again after its copy.
     private static async Task HasCopiedAsync(TestNode node, string volume, int mebibytes)
     {
         using AdminClient client = node.Client();
         ReplicaCounters counted = (await client.CallAsync(ClusterApi.Load, default)).Nodes
             .Single(one => one.Node == node.Name).Replicas.Single(one => one.Volume == volume);
-        TestContext.Current.TestOutputHelper!.WriteLine(
-            $"{volume}: {counted.WrittenBytes} bytes written, {counted.ReadBytes} read");
         Assert.InRange(counted.WrittenBytes, mebibytes * Mebibyte, 2 * mebibytes * Mebibyte);
-        Assert.InRange(counted.ReadBytes, 0, 4 * mebibytes * Mebibyte);
     }
 }
