@@ -30,7 +30,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
     private readonly RingFile _ringFile;
     private readonly InlineResults? _inline;
     private readonly DiskQueue? _disk;
-    private readonly EntryFlags _writeFlags;
+    private readonly bool _writesNeedJournal;
     private bool _isDisposed;
 
     /// <summary>Attaches an opened image to a loop.</summary>
@@ -54,7 +54,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
         else if (!isInTable)
         {
             _disk = loop.QueueOf(image.Budget);
-            _writeFlags = image.MayBlockWriter ? EntryFlags.Async : EntryFlags.None;
+            _writesNeedJournal = image.WritesNeedJournal;
         }
     }
 
@@ -103,7 +103,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
         int slot = Rent(completion);
         if (_inline is null)
         {
-            Submit(Entries.DataSync(_ringFile), slot, lengthBytes: 0);
+            Submit(Entries.DataSync(_ringFile), slot);
         }
         else
         {
@@ -214,11 +214,10 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
             _ => Entries.Write(
                 _ringFile, transfer.Buffer, transfer.OffsetBytes, transfer.Kind == TransferKind.WriteSync),
         };
-        entry.Flags |= transfer.Kind == TransferKind.Read ? EntryFlags.None : _writeFlags;
-        Submit(entry, slot, buffer.LengthBytes);
+        Submit(entry, slot);
     }
 
-    private void Submit(in SubmissionEntry entry, int slot, int lengthBytes)
+    private void Submit(in SubmissionEntry entry, int slot)
     {
         if (_disk is null)
         {
@@ -226,7 +225,12 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
         }
         else
         {
-            _disk.Submit(entry, lengthBytes, this, (ulong)slot);
+            ref Transfer transfer = ref _transfers[slot];
+            var demand = new DiskDemand(
+                transfer.Buffer.LengthBytes,
+                _writesNeedJournal && transfer.Kind is TransferKind.Write or TransferKind.WriteSync,
+                IsSync: transfer.Kind is not (TransferKind.Read or TransferKind.Write));
+            _disk.Submit(entry, demand, this, (ulong)slot);
         }
     }
 

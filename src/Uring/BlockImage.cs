@@ -76,9 +76,9 @@ public sealed partial class BlockImage : IDisposable
 
     /// <summary>
     /// Whether a write may wait for the journal while it is submitted. ext4 does so when it updates the
-    /// file's time; XFS hands such a write to a worker.
+    /// file's time; on XFS and through the page cache, the kernel hands such a write to a worker.
     /// </summary>
-    internal bool MayBlockWriter => Filesystem is not (null or "xfs");
+    internal bool WritesNeedJournal => IsDirect && Filesystem is not (null or "xfs");
 
     internal RequestBudget Budget { get; }
 

@@ -19,6 +19,10 @@ internal sealed class RequestBudget
 
     private int _limit;
     private int _used;
+    private int _syncs;
+
+    /// <summary>Whether one of the requests is a sync.</summary>
+    public bool IsSyncing => Volatile.Read(ref _syncs) > 0;
 
     /// <summary>The budget of the device that a path names, or that holds its filesystem. Blocks.</summary>
     public static RequestBudget Of(string path)
@@ -32,11 +36,19 @@ internal sealed class RequestBudget
     }
 
     /// <summary>Counts a transfer, and returns whether the device's queue has space for it.</summary>
-    public bool Add(int lengthBytes) => Interlocked.Add(ref _used, RequestsFor(lengthBytes)) <= _limit;
+    public bool Add(DiskDemand demand) => Count(demand, 1) <= _limit;
 
-    public void Remove(int lengthBytes) => Interlocked.Add(ref _used, -RequestsFor(lengthBytes));
+    public void Remove(DiskDemand demand) => _ = Count(demand, -1);
 
-    private static int RequestsFor(int lengthBytes) => 1 + lengthBytes / BytesPerRequest;
+    private int Count(DiskDemand demand, int sign)
+    {
+        if (demand.IsSync)
+        {
+            _ = Interlocked.Add(ref _syncs, sign);
+        }
+
+        return Interlocked.Add(ref _used, sign * (1 + demand.LengthBytes / BytesPerRequest));
+    }
 
     // A partition uses the queue of its disk. LVM, LUKS and RAID use those of the devices below them.
     private static int QueueLengthOf(string link)
