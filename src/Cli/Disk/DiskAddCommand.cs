@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Cli.Help;
+using Ublk.Cli.Snapshot;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -82,6 +83,7 @@ internal static class DiskAddCommand
                 $"Unless this is a test, remove it: qublk disk remove {disk.Name} --node {disk.Node}");
         }
 
+        FullCopyNotice.Tell(session.Output, [disk]);
         string text = $"node {disk.Node} stores replicas on disk {disk.Name} at {disk.Path}" +
             (disk.Class is null ? "" : $", of class {disk.Class}") +
             (grows ? $"; it has {Sizes.Format(disk.TotalBytes)} now" : "") +
