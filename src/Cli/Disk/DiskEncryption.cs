@@ -20,6 +20,10 @@ internal sealed class DiskEncryption(string disk, string[]? line, string? givenK
     /// <summary>The device with the plain text.</summary>
     public string Device => BootTable.MapperDirectory + Name;
 
+    /// <summary>What systemd makes of its line in crypttab.</summary>
+    public string Unit =>
+        $"systemd-cryptsetup@{Name.Replace("-", @"\x2d", StringComparison.Ordinal)}.service";
+
     private string? KeyFile =>
         givenKey ?? (line is null ? $"{KeyDirectory}/{Name}.key" : BootTable.KeyFileIn(line));
 

@@ -107,7 +107,7 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
         }
         else
         {
-            await MountAtBootAsync(source, directory, signature.IsEncrypted);
+            await MountAtBootAsync(source, directory, luks);
         }
 
         if (layout.SizeBytes is not null)
@@ -222,12 +222,12 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
         return directory;
     }
 
-    private async Task MountAtBootAsync(string source, string directory, bool isEncrypted)
+    private async Task MountAtBootAsync(string source, string directory, DiskEncryption? luks)
     {
         if (BootTable.Fstab.LineOf(1, directory) is null)
         {
             // A host boots without the disk, and unmounts it only after the daemon has stopped.
-            string options = (_file, isEncrypted) switch
+            string options = (_file, luks is not null) switch
             {
                 (null, false) => "x-systemd.device-timeout=10s",
                 (null, true) => "x-systemd.device-timeout=60s",
@@ -243,6 +243,10 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
         {
             _ = await programs.RunAsync("systemctl", "daemon-reload");
             _ = await programs.RunAsync("systemctl", "start", RealPathOf(directory));
+            if (luks is not null)
+            {
+                _ = await programs.RunAsync("systemctl", "start", luks.Unit);
+            }
         }
     }
 }

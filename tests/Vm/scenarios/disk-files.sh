@@ -126,7 +126,9 @@ unlock() {
 # As on a host that was installed anew, nothing is left of the disk but the device and a copy of its key.
 add_again() {
     "$qublk" volume detach vdb
-    systemctl stop qublk systemd-cryptsetup@qublk_vdb $disks/vdb
+    systemctl stop qublk $disks/vdb
+    systemctl stop systemd-cryptsetup@qublk_vdb
+    [[ ! -e /dev/mapper/qublk_vdb ]]
     sed -i /qublk_vdb/d /etc/fstab /etc/crypttab
     rm $key
     systemctl start qublk
@@ -150,7 +152,7 @@ run_host() {
         work
     else
         add_again
-        systemctl poweroff
+        systemctl start --no-block poweroff.target
     fi
 }
 
