@@ -7,6 +7,21 @@ namespace Ublk.Replication.Runtime;
 /// <content>Status reporting.</content>
 internal sealed partial class ReplicaDriver
 {
+    private const long LateNs = 100_000_000;
+
+    private long _recordBeganAt;
+
+    /// <summary>Whether its disk has left an operation unanswered for so long that it may hang.</summary>
+    public bool IsLate
+    {
+        get
+        {
+            long limit = _loop.RoundNs - LateNs;
+            return _image.HasWaitedSince(limit) || _checksums?.HasWaitedSince(limit) == true ||
+                (_metadataInFlight > 0 && _recordBeganAt < limit);
+        }
+    }
+
     /// <summary>Whether it has failed, and recorded that if possible; only reopening helps.</summary>
     public bool IsLost => Machine.IsDead || (Machine.HasFailed &&
         (Machine.State.Condition & ReplicaCondition.Failed) != ReplicaCondition.Sound);

@@ -262,6 +262,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     void IReplicaEffects.WriteMetadata(long offsetBytes, in IoBuffer record)
     {
         _metadataInFlight++;
+        _recordBeganAt = _loop.RoundNs;
         _home.Meter.InFlightCount++;
         IoBuffer bytes = _files.Unwritten.Padded(offsetBytes, record);
         _metadata.Write(bytes, offsetBytes, dataSync: true, new RecordEnding(this));

@@ -77,6 +77,10 @@ internal sealed class ReplicaImage : IDisposable
     private bool _canPunch;
     private bool _canZero = true;
 
+    // So many operations in flight began at this time or before. The time moves on when all have ended.
+    private int _oldCount;
+    private long _oldUntil;
+
     /// <summary>Puts an image on a loop.</summary>
     /// <param name="image">The image; owned from now on, but not when this throws.</param>
     /// <param name="blockBytes">The smallest unit of its operations.</param>
@@ -102,6 +106,9 @@ internal sealed class ReplicaImage : IDisposable
     /// Whether hole punching is known to work. Support for zeroing a range in place is found by trial.
     /// </summary>
     public bool CanPunch => _canPunch;
+
+    /// <summary>Whether an operation is known to have been in flight since before a time.</summary>
+    public bool HasWaitedSince(long at) => _oldCount > 0 && _oldUntil < at;
 
     /// <summary>Starts or queues an operation.</summary>
     /// <param name="operation">The operation; its buffer must not change until it completes.</param>
@@ -132,6 +139,11 @@ internal sealed class ReplicaImage : IDisposable
         InFlightCount++;
         _owner.Meter.InFlightCount++;
         ImageOperation begun = operation with { BeganAt = _loop.RoundNs };
+        if (_oldCount == 0 || _oldUntil == begun.BeganAt)
+        {
+            (_oldCount, _oldUntil) = (InFlightCount, begun.BeganAt);
+        }
+
         if (_partial is not null && PartialBlocks.IsPartial(begun))
         {
             _partial.Start(begun);
@@ -242,6 +254,11 @@ internal sealed class ReplicaImage : IDisposable
     private void Finish(in ImageOperation operation, int result)
     {
         InFlightCount--;
+        if (operation.BeganAt <= _oldUntil && --_oldCount == 0)
+        {
+            (_oldCount, _oldUntil) = (InFlightCount, _loop.RoundNs);
+        }
+
         if (_waiting.TryDequeue(out ImageOperation next))
         {
             Begin(next);

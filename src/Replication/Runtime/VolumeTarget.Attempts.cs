@@ -144,7 +144,10 @@ public abstract partial class VolumeTarget
         for (int place = 0; place < Links.Length; place++)
         {
             bool isDue = LocalAt(place) is not { } local || Now >= local.NextAttemptAt;
-            if (Links[place].CanOpen && isDue && MayConnect(place))
+
+            // Writes would wait once more for a local replica that returned while its disk still hangs.
+            bool mayHang = LocalAt(place)?.Driver is { IsLate: true } && IsLeased;
+            if (Links[place].CanOpen && isDue && !mayHang && MayConnect(place))
             {
                 Writer.Connect(place);
             }

@@ -224,7 +224,9 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     {
         // Limits how much of a hole is reported as data because of one write in flight.
         const long MaxHoleBytes = 256 << 20;
-        if (LocalImage is not { } image || Primary.Volume is not { } volume)
+
+        // The search needs a lock of the file, which a write to a hung disk may hold.
+        if (LocalDriver is not { IsLate: false, Image: var image } || Primary.Volume is not { } volume)
         {
             return new BlockExtent(target.SizeBytes - offsetBytes, IsHole: false);
         }

@@ -57,6 +57,53 @@ public sealed class HungDiskTests
         });
     }
 
+    [Fact]
+    public async Task AVolumeWaitsForItsDiskOnlyOnceAndASearchForHolesNotAtAll()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "loop devices need root");
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode alpha = cluster.Alpha;
+            await using var below = new TestDisk($"{alpha.Data}-below");
+            await below.MountExt4Async(1024);
+            await using var disk = new TestDisk(Path.Combine(below.Mount, "hung"));
+            await disk.MountExt4Async(700);
+            await alpha.DoAsync("disk", "add", disk.Mount);
+            await alpha.DoAsync("disk", "remove", "data");
+            await alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 16 << 20 });
+            await TestCluster.UntilInSyncAsync(alpha, "db");
+            string socket = alpha.SocketOf("db");
+            using NbdClient client = await NbdClient.ConnectAsync(socket, "db", default);
+            Assert.Equal(0u, await client.WriteAsync(0, new byte[65536], isFua: false));
+            byte[] block = new byte[4096];
+            try
+            {
+                await below.FreezeAsync();
+
+                // The zeroing holds the file's lock while it waits for the write.
+                Task write = client.WriteAsync(0, block, isFua: false);
+                _ = await alpha.TypeAsync("node list");
+                await Task.WhenAll(write, client.ZeroAsync(8192, 8192)).WaitAsync(Wait.Limit);
+                (await Qublk.ProgramAsync(
+                    new Dictionary<string, string>(StringComparer.Ordinal),
+                    ["nbdinfo", "--map", $"nbd+unix:///db?socket={socket}"])).Done();
+
+                // With 10 s for each write, this would not end in time.
+                int count = 0;
+                await Wait.UntilAsync(
+                    async () => await client.WriteAsync(0, block, isFua: true) == 0 && ++count == 30,
+                    () => $"only {count} writes have ended");
+            }
+            finally
+            {
+                await below.ThawAsync();
+            }
+
+            await TestCluster.UntilInSyncAsync(alpha, "db");
+        });
+    }
+
     private static async Task<BlockLoad> LoadAsync(TestNode host, string volume, params string[] nodes)
     {
         await host.ServeAsync(new VolumeRequest { Name = volume, SizeBytes = 16 << 20, Nodes = nodes });
