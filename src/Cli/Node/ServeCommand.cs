@@ -137,6 +137,7 @@ internal static class ServeCommand
             HostLog.Unprotected(log);
         }
 
+        ThreadPoolGuard.Start();
         var manager = new ServiceNotifier();
         using var report = new ServiceReport(
             manager, "recovers: opens the node's metadata and replicas", time);
