@@ -32,8 +32,10 @@ internal static class JobWatch
         });
 
     /// <summary>The same, with what --wait waits for after the job is done.</summary>
+    /// <param name="needed">Volumes that must then be in sync, even without --wait.</param>
     public static async Task<int> FollowAsync(
-        this AdminSession session, JobView job, bool? isChanged, Func<CommandWait, Task> settle)
+        this AdminSession session, JobView job, bool? isChanged, Func<CommandWait, Task> settle,
+        params string[] needed)
     {
         using var wait = new CommandWait(session);
         if (wait.IsWaived)
@@ -53,6 +55,11 @@ internal static class JobWatch
         if (job.Stage == JobStage.Failed && !session.Output.IsJson)
         {
             return session.Output.Fail(CodeOf(job), Line(job));
+        }
+
+        foreach (string volume in job.Stage == JobStage.Done ? needed : [])
+        {
+            await session.UntilInSyncAsync(wait, volume);
         }
 
         if (job.Stage == JobStage.Done && wait.IsFull)
@@ -127,7 +134,7 @@ internal static class JobWatch
 
     private static string Continues(JobView job) => $"the job continues, watch it with 'qublk job {job.Id}'";
 
-    public static void Begun(JobView job, Output output) =>
+    private static void Begun(JobView job, Output output) =>
         output.Say($"job {job.Id} ({job.Title}): {job.Step}; watch it with 'qublk job {job.Id}'");
 
     private static string Line(JobView job) => $"{job.Title}: {job.Step}";

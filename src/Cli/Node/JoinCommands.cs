@@ -113,7 +113,11 @@ internal sealed class JoinCommands
             if (cluster.Jobs.LastOrDefault(job => job.Title == ReplaceNode.TitleOf(node.Name)) is { } job)
             {
                 await ScheduleNotice.TellAsync(session, node.Name);
-                return await FollowAsync(session, job, node, isNew);
+                TellOfDisks(session.Output, node);
+
+                // A script takes success to mean that it may give up the next host.
+                return await session.FollowAsync(
+                    job, isNew, limit => SettleAsync(session, limit, node), AwaitedVolumesOf(node, cluster));
             }
 
             if (isNew)
@@ -140,24 +144,30 @@ internal sealed class JoinCommands
                 (view.IsWitness ? ", as a witness" : ""))));
     }
 
-    // The job may need the disks, so the operator gets the prompt back to add them.
-    private static async Task<int> FollowAsync(AdminSession session, JobView job, NodeView node, bool isNew)
+    private static void TellOfDisks(Output output, NodeView node)
     {
         DiskView[] awaited = [.. node.AllDisks().Where(disk => disk.AwaitsAdoption == true)];
         foreach (DiskView disk in awaited)
         {
-            session.Output.Remark(
+            output.Remark(
                 $"qublk: disk {disk.Name} has {Phrase.Count(disk.Replicas, "replica")}; mount it, then " +
                 $"run: {OperatorCommand.AddDisk(disk).Line}");
-            session.Output.Remark("qublk: if it is lost, add a new disk under another name, then run: " +
+            output.Remark("qublk: if it is lost, add a new disk under another name, then run: " +
                 $"qublk disk drain {disk.Name}");
         }
 
-        using var wait = new CommandWait(session);
-        return awaited.Length > 0 && !wait.IsFull && job.Stage == JobStage.Running
-            ? session.Answer(isNew, job, AdminJson.Default.JobView, JobWatch.Begun)
-            : await session.FollowAsync(job, isNew, limit => SettleAsync(session, limit, node));
+        if (awaited.Any(disk => disk.Replicas > 0))
+        {
+            output.Remark("qublk: do that now; the replacement goes on without this command");
+        }
     }
+
+    private static string[] AwaitedVolumesOf(NodeView node, ClusterView cluster) =>
+    [
+        .. cluster.Volumes.Where(volume => volume.Replicas.Any(one => one.Node == node.Name &&
+            one.Disk is { } disk && node.DiskOf(disk)?.AwaitsAdoption == true))
+            .Select(volume => volume.Name),
+    ];
 
     private static async Task<NodeView> SettleAsync(AdminSession session, CommandWait wait, NodeView node)
     {

@@ -69,6 +69,11 @@ internal static class VolumeWaits
             volume, ended => session.Cluster.CallAsync(VolumeApi.Volume.For(volume.Name), ended),
             wait.IsFull ? Unsettled : Unserved);
 
+    /// <summary>Waits as --wait would, or until the volume is deleted.</summary>
+    public static async Task UntilInSyncAsync(this AdminSession session, CommandWait wait, string volume) =>
+        _ = await wait.UntilAsync(await session.NewestAsync(volume), _ => session.NewestAsync(volume),
+            now => now is null ? null : Unsettled(now));
+
     /// <summary>A volume before it is changed; null unless 'changed' is going to be printed.</summary>
     public static Task<VolumeView?> BeforeAsync(this AdminSession session, string volume) =>
         session.BeforeAsync(() => session.Cluster.CallAsync(VolumeApi.Volume.For(volume), session.Ended));

@@ -36,7 +36,7 @@ public sealed class AdoptionTests
         Task<byte[]> waiting = alpha.FillAsync("far", 1, seed: 5);
         await alpha.DoAsync("snapshot", "delete", "one@unwanted", "--yes");
         Assert.Contains("disk fast is intact", (await alpha.AskAsync("volume", "explain", "far")).Output);
-        Assert.Contains($"qublk disk add {disk.Mount}\n", await ReplaceAsync(cluster));
+        Assert.Contains($"qublk disk add {disk.Mount}\n", await ReplaceAsync(cluster, "--no-wait"));
         await alpha.UntilJobAsync("it needs disk fast");
         Assert.DoesNotMatch(
             "systemctl|--replaces", (await alpha.AskAsync("volume", "explain", "one")).Output);
@@ -72,7 +72,7 @@ public sealed class AdoptionTests
 
         await LoseAsync(cluster);
         byte[] pair = await alpha.FillAsync("pair", 1, seed: 2);
-        await ReplaceAsync(cluster);
+        await ReplaceAsync(cluster, "--no-wait");
         await alpha.DoAsync("volume", "detach", "db");
         await alpha.DoAsync("snapshot", "rollback", "db@first", "--yes");
         await alpha.DoAsync("volume", "resize", "db", "8M");
@@ -139,10 +139,16 @@ public sealed class AdoptionTests
         await LoseAsync(cluster);
         await disk.UnmountAsync();
 
-        Assert.Contains("qublk disk drain old", await ReplaceAsync(cluster));
+        Assert.Contains("qublk disk drain old", await ReplaceAsync(cluster, "--no-wait"));
         (await gamma.AskAsync("disk", "add", disk.Mount)).Refused(6, "is not mounted");
+        await gamma.UntilJobAsync("has taken the place of the lost node");
+        string[] join =
+            ["node", "join", await cluster.TokenAsync(), "--replaces", "gamma", "--if-not-exists"];
+        Assert.Equal(8, (await gamma.AskAsync([.. join, "--timeout", "1s"])).Code);
+        Task joined = gamma.DoAsync(join);
         await cluster.AddDiskAsync(gamma, "new");
         await gamma.DoAsync("disk", "drain", "old");
+        await joined;
         await gamma.DoAsync("disk", "remove", "old");
         await cluster.AllHaveAsync("db", db);
 
@@ -158,6 +164,29 @@ public sealed class AdoptionTests
         await LoseAsync(cluster);
         await ReplaceAsync(cluster, "--without-disks");
         AreSame(db, ImageFile.BytesOf(Directory.GetFiles(gamma.FolderOf(null), "*.img").Single()));
+    });
+
+    [Fact]
+    public Task CopiedFilesAreAdoptedOnlyOnTheOperatorsWord() => RunAsync(async cluster =>
+    {
+        TestNode alpha = cluster.Alpha;
+        await alpha.DoAsync("disk", "remove", "data");
+        TestDisk disk = await cluster.AddDiskAsync(alpha, "big"), copy = cluster.MountPoint(alpha, "copy");
+        byte[] one = await alpha.ServeFullAsync("one", 1, "alpha");
+        await alpha.DoAsync("volume", "detach", "one");
+        string image = copy.Mount + (await cluster.ImagesAsync("one"))[0][disk.Mount.Length..];
+        await alpha.KillAsync();
+        await copy.MountExt4Async(512);
+        await Qublk.ToolAsync("cp", "--archive", $"{disk.Mount}/.", copy.Mount);
+        await disk.UnmountAsync();
+        await alpha.StartAsync();
+        await TestCluster.UntilVotersAsync(alpha, 3);
+
+        (await alpha.AskAsync("disk", "add", copy.Mount)).Refused(6, "is a copy of a replica's file");
+        await alpha.DoAsync("replica", "accept", image);
+        await alpha.DoAsync("disk", "add", copy.Mount);
+        await alpha.DoAsync("volume", "attach", "one", "--nbd", "--wait");
+        AreSame(one, ImageFile.BytesOf(image));
     });
 
     private static async Task RunAsync(Func<TestCluster, Task> test)
