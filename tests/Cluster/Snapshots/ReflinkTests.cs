@@ -1,5 +1,4 @@
 using Ublk.ControlPlane.Contracts;
-using Ublk.Node.Drills.History;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Safeguards;
 using Ublk.Tests.Cluster.Standbys;

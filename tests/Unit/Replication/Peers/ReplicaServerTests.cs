@@ -45,12 +45,12 @@ public sealed class ReplicaServerTests : IDisposable
         served.Replica.IsHeld = false;
         served.Replica.Hurry();
         _ = served.OnTick();
-        Assert.True(served.Replica.IsOpening);
+        Assert.True(served.Replica.IsBusy);
 
         Task closed = served.Close("it was removed");
         Assert.False(closed.IsCompleted);
         _world.Run(closed);
-        Assert.True(served.Replica is { IsOpening: false, Driver: null });
+        Assert.True(served.Replica is { IsBusy: false, Driver: null });
     }
 
     [Fact]

@@ -1,5 +1,4 @@
 using Ublk.Replication.Runtime;
-using Ublk.Uring;
 using Ublk.Uring.Native;
 using Xunit;
 
