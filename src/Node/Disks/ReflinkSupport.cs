@@ -47,14 +47,13 @@ internal sealed record ReflinkSupport(bool HasReflinks, string? FileDirectory)
 
         // The other half stays with the host. Snapshots take a fifth of a disk.
         long gibibytes = Math.Max(spareBytes / 2, replicaBytes * 5 / 4) / Gibibyte + 1;
-        string options = $"--replaces {disk.Name}" + (disk.Class is null ? "" : $" --class {disk.Class}");
         if (FileDirectory is null || (gibibytes + 1) * Gibibyte > spareBytes)
         {
-            return $"install a blank device, and add it: qublk disk add DEVICE {options}";
+            return $"install a blank device, and add it: qublk disk add DEVICE --replaces {disk.Name}";
         }
 
         string file = Path.Combine(FileDirectory, disk.Path is null ? "pool.img" : $"{disk.Name}-xfs.img");
-        return $"qublk disk add {ShellWord.Quote(file)} --size {gibibytes}G {options}";
+        return $"qublk disk add {ShellWord.Quote(file)} --size {gibibytes}G --replaces {disk.Name}";
     }
 
     // Operators move and copy a data directory, so the file lies beside it if that is the same filesystem.
