@@ -341,6 +341,7 @@ public sealed partial class BlockImage : IDisposable
 
         ReadAlignBytes = IsDirect && status.DirectReadOffsetAlign > 0
             ? (int)status.DirectReadOffsetAlign : DirectAlignBytes;
+        _hasShared = ReadAlignBytes < DirectAlignBytes || File.IsMarkedShared();
         Filesystem = IsBlockDevice ? null : new DriveInfo(System.IO.Path.GetFullPath(Path)).DriveFormat;
         CanPunchHole = !IsReadOnly && ProbePunchHole();
     }

@@ -21,7 +21,7 @@ internal sealed class DiskQueue : IRingCompletion
     private const long TrustNs = 20_000_000;
 
     // After a longer time without a completed write, a commit of the journal may have begun and hung.
-    private const long JournalTrustNs = 2_000_000;
+    private const long JournalTrustNs = 5_000_000;
 
     // An operation that outlasts a whole period is late.
     private static readonly TimeSpan s_period = TimeSpan.FromMilliseconds(100);

@@ -10,10 +10,12 @@ namespace Ublk.Replication.Runtime;
 /// orders it. Allocates nothing per operation. Used on the loop's thread.
 /// </summary>
 /// <param name="sizeBytes">The volume's size, which may end within a block.</param>
+/// <param name="hasShared">True from before the file's first reflink on.</param>
 /// <param name="submit">Starts a piece; its result comes back later, by <see cref="OnEnded"/>.</param>
 /// <param name="end">Receives the result of a whole operation: 0 or −errno.</param>
 internal sealed class PartialBlocks(
-    Func<long> sizeBytes, Action<ImageOperation> submit, Action<ImageOperation, int> end) : IDisposable
+    Func<long> sizeBytes, Func<bool> hasShared, Action<ImageOperation> submit,
+    Action<ImageOperation, int> end) : IDisposable
 {
     public const int BlockBytes = 4096;
 
@@ -49,28 +51,14 @@ internal sealed class PartialBlocks(
         _running.Rent(out int slot).Operation = operation;
 
         // A read only holds its blocks, because XFS may free the former place of a block that is written.
-        if (operation.Action is ImageAction.Read or ImageAction.HostRead)
+        if (operation.Action is ImageAction.Read or ImageAction.HostRead ||
+            (operation.Action == ImageAction.Write && !hasShared()))
         {
             Submit(slot, Middle, operation);
-            return;
         }
-
-        long from = operation.OffsetBytes, to = from + operation.LengthBytes;
-        if (from % BlockBytes != 0)
+        else
         {
-            ReadEdge(slot, Head, first);
-            from = first + BlockBytes;
-        }
-
-        if (from < to && to % BlockBytes != 0)
-        {
-            ReadEdge(slot, Tail, last);
-            to = last;
-        }
-
-        if (from < to)
-        {
-            Submit(slot, Middle, PartOf(operation, from, to));
+            Split(slot, operation);
         }
     }
 
@@ -84,6 +72,13 @@ internal sealed class PartialBlocks(
         {
             submit(piece with { Action = ImageAction.Write });
             return;
+        }
+
+        // The first reflink may have overtaken this write, and sent it through the page cache.
+        if (result == 0 && which == Middle && piece.Action == ImageAction.Write && IsPartial(piece) &&
+            hasShared())
+        {
+            Split(slot, running.Operation);
         }
 
         running.Result = running.Result < 0 ? running.Result : result;
@@ -122,6 +117,28 @@ internal sealed class PartialBlocks(
         bool hasData = part.ContainsAnyExcept((byte)0);
         part.Clear();
         return hasData || operation.Action != ImageAction.Punch;
+    }
+
+    private void Split(int slot, in ImageOperation operation)
+    {
+        (long first, long last) = EdgesOf(operation);
+        long from = operation.OffsetBytes, to = from + operation.LengthBytes;
+        if (from % BlockBytes != 0)
+        {
+            ReadEdge(slot, Head, first);
+            from = first + BlockBytes;
+        }
+
+        if (from < to && to % BlockBytes != 0)
+        {
+            ReadEdge(slot, Tail, last);
+            to = last;
+        }
+
+        if (from < to)
+        {
+            Submit(slot, Middle, PartOf(operation, from, to));
+        }
     }
 
     private void ReadEdge(int slot, int edge, long offsetBytes)

@@ -85,7 +85,7 @@ public sealed partial class ReplicaCut
             }
 
             cancellationToken.ThrowIfCancellationRequested();
-            if (!await UseImageAsync(image => writer.TryClone(image, step)).ConfigureAwait(false))
+            if (!await UseImageAsync(image => TryClone(image, step)).ConfigureAwait(false))
             {
                 return isPossible ? throw new SnapshotException("the filesystem has stopped cloning") : false;
             }
@@ -95,5 +95,11 @@ public sealed partial class ReplicaCut
         }
 
         return isPossible;
+
+        bool TryClone(FileHandle image, ByteRange step)
+        {
+            _driver.Replica.Image.MarkShared();
+            return writer.TryClone(image, step);
+        }
     }
 }

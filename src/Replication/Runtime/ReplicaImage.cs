@@ -69,6 +69,7 @@ internal sealed class ReplicaImage : IDisposable
     private const int FillBytes = 256 << 10;
 
     private readonly BlockFile<Ending> _file;
+    private readonly BlockImage _image;
     private readonly Loop _loop;
     private readonly IReplicaImageOwner _owner;
     private readonly Queue<ImageOperation> _waiting = new();
@@ -88,6 +89,7 @@ internal sealed class ReplicaImage : IDisposable
     /// <exception cref="LoopFullException">The loop is at capacity.</exception>
     public ReplicaImage(BlockImage image, int blockBytes, Loop loop, IReplicaImageOwner owner)
     {
+        _image = image;
         _loop = loop;
         _owner = owner;
         _canPunch = image.CanPunchHole;
@@ -96,7 +98,8 @@ internal sealed class ReplicaImage : IDisposable
         _file = new BlockFile<Ending>(
             image, loop, MaxInFlight + (isPartial ? PartialBlocks.MaxEdges : 0), isInTable: false);
         _partial = !isPartial ? null : new PartialBlocks(
-            () => owner.SizeBytes, piece => Issue(piece), (operation, result) => Finish(operation, result));
+            () => owner.SizeBytes, () => image.HasShared, piece => Issue(piece),
+            (operation, result) => Finish(operation, result));
     }
 
     /// <summary>Operations in flight.</summary>
@@ -205,7 +208,8 @@ internal sealed class ReplicaImage : IDisposable
                 break;
             case ImageAction.Write:
                 // A volume's last block may be short. Only a sync then shows whether the write has failed.
-                bool mayBeCached = operation.IsPiece && PartialBlocks.IsPartial(operation);
+                bool mayBeCached =
+                    operation.IsPiece && PartialBlocks.IsPartial(operation) && _image.HasShared;
                 _file.Write(operation.Buffer, operation.OffsetBytes, dataSync: mayBeCached, ending);
                 break;
             case ImageAction.Sync:

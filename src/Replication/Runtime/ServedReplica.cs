@@ -125,6 +125,23 @@ public sealed class ServedReplica : IReplicaOwner
     public Task<ReplicaCut> CutAsync(StreamPoint after, string sidePath, long roomBytes) =>
         ReplicaCut.BeginAsync(_loop, Replica, after, sidePath, roomBytes);
 
+    /// <summary>Prepares its image for sharing blocks, and returns its path. Any thread; blocks.</summary>
+    /// <exception cref="SnapshotException">It is closed.</exception>
+    public string ShareImage()
+    {
+        const string Closed = "the replica is closed";
+        BlockImage image = Replica.Driver?.Image ?? throw new SnapshotException(Closed);
+        try
+        {
+            image.MarkShared();
+            return image.Path;
+        }
+        catch (ObjectDisposedException)
+        {
+            throw new SnapshotException(Closed);
+        }
+    }
+
     /// <summary>Counts its I/O. Any thread.</summary>
     public DiskMeter Meter => Replica.Meter;
 

@@ -75,6 +75,7 @@ public sealed partial class SavedImage
     {
         using FileHandle image = FileHandle.Open(imagePath, FileAccess.ReadWrite);
         long cloned = SnapshotWriter.ClonedOf(SizeBytes);
+        image.MarkShared();
         CloneInto(image, cloned);
         byte[] rest = new byte[SizeBytes - cloned];
         Write(

@@ -8,6 +8,7 @@ public static class FileExtents
 {
     private const nuint CloneRange = 0x4020940D;
     private const nuint MapExtents = 0xC020660B;
+    private const string SharedAttribute = "user.qublk.shared";
 
     // struct fiemap and struct fiemap_extent, in words of 64 bits.
     private const int HeadWords = 4, ExtentWords = 7, ExtentsAtOnce = 1024;
@@ -26,6 +27,13 @@ public static class FileExtents
         long* range = stackalloc long[] { source.Fd, offsetBytes, lengthBytes, offsetBytes };
         return Libc.Result(Libc.Ioctl(file.Fd, CloneRange, range));
     }
+
+    /// <summary>Records that a file is about to share blocks, which Linux before 6.14 cannot tell.</summary>
+    public static unsafe void MarkShared(this FileHandle file) =>
+        _ = Libc.SetAttribute(file.Fd, SharedAttribute, null, 0, 0);
+
+    internal static unsafe bool IsMarkedShared(this FileHandle file) =>
+        Libc.GetAttribute(file.Fd, SharedAttribute, null, 0) >= 0;
 
     /// <summary>
     /// Whether a result of <see cref="CloneFrom"/> says that these files cannot share blocks.

@@ -27,15 +27,15 @@ public sealed class ReflinkTests
             await RewriteAsync(node, bytes, seed: 1);
             byte[] monday = [.. bytes];
             Assert.Equal(SnapshotMethod.Reflink, (await node.TakeAsync(Of("db", "monday")))[0].Method);
+            string image = Assert.Single(await cluster.ImagesAsync("db"));
             await RewriteAsync(node, bytes, seed: 2);
+            AssertUncached(image);
 
             // Newer kernels report another alignment for a file that shares blocks.
             await cluster.RestartAllAsync();
             await TestCluster.UntilInSyncAsync(node, "db");
             await RewriteAsync(node, bytes, seed: 3);
-            string image = Assert.Single(await cluster.ImagesAsync("db"));
-            Assert.Equal(0, TestProcess.Run("fincore", out string pages, "-no", "PAGES", image));
-            Assert.InRange(int.Parse(pages), 0, 1);
+            AssertUncached(image);
             await node.DoAsync("volume", "detach", "db");
             AreSame(bytes, await node.BytesAsync("db"));
             AreSame(bytes, ImageFile.BytesOf(image));
@@ -69,6 +69,13 @@ public sealed class ReflinkTests
                 both.Beta.Settings["snapshot_room"] = "8M";
                 return Task.WhenAll(both.Disks[0].MountAsync("xfs", 400), both.Disks[1].MountExt4Async(4000));
             });
+    }
+
+    // Only the short last block may be cached.
+    private static void AssertUncached(string image)
+    {
+        Assert.Equal(0, TestProcess.Run("fincore", out string pages, "-no", "PAGES", image));
+        Assert.InRange(int.Parse(pages), 0, 1);
     }
 
     // Short runs of sectors, all in flight at once, with some left out between them.

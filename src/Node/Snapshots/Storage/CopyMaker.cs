@@ -65,7 +65,7 @@ internal sealed class CopyMaker(SnapshotStore store, IRpcClient nodes, VolumeSer
         SnapshotQuota quota = store.Quota(disk);
         var copy = new SnapshotCopy(source, await source.VersionsAsync(ending))
         {
-            Neighbour = neighbour, ReplicaImage = replica.Image,
+            Neighbour = neighbour, ReplicaImage = replica.ShareImage(),
             SpaceBytes = disk.LacksReflinks ? quota.SpareBytes : long.MaxValue,
         };
         files.MakeFolder();

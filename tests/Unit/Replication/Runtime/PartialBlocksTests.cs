@@ -13,21 +13,24 @@ public sealed class PartialBlocksTests
         [ImageAction.Write, ImageAction.Write, ImageAction.Punch, ImageAction.Zero, ImageAction.Read];
 
     [Fact]
-    public void OnlyWholeBlocksAreWrittenAndAFailureHarmsNoNeighbour()
+    public void NoWriteDependsOnThePageCacheAndAFailureHarmsNoNeighbour()
     {
         var random = new Random(1);
         byte[] disk = new byte[SizeBytes];
         using MemoryMapping memory = MemoryMapping.Allocate(SizeBytes);
         List<ImageOperation> pieces = [];
         Dictionary<long, int> results = [];
+        bool hasShared = false;
         using var blocks = new PartialBlocks(
-            () => SizeBytes, pieces.Add, (operation, result) => results.Add(operation.OffsetBytes, result));
+            () => SizeBytes, () => hasShared, pieces.Add,
+            (operation, result) => results.Add(operation.OffsetBytes, result));
         for (int round = 0; round < 100; round++)
         {
             random.NextBytes(memory.Slice(0, SizeBytes).Span);
             byte[] expected = [.. disk];
             List<ImageOperation> started = [.. Neighbours(random, memory)];
             started.ForEach(operation => Apply(operation, expected));
+            hasShared = round % 2 == 0;
             started.ForEach(operation => blocks.Start(operation));
             int failures = 0;
             while (pieces.Count > 0)
@@ -35,11 +38,15 @@ public sealed class PartialBlocksTests
                 int at = random.Next(pieces.Count);
                 ImageOperation piece = pieces[at];
                 pieces.RemoveAt(at);
-                Assert.True(piece.Action == ImageAction.Read || !PartialBlocks.IsPartial(piece) ||
-                    (piece.OffsetBytes, piece.LengthBytes) == (100 * Block, 3 * Sector));
+                hasShared |= random.Next(50) == 0;
+
+                // The page cache loses what it gets, except for the short last block, which is synced.
+                bool isCached = hasShared && piece.Action != ImageAction.Read &&
+                    PartialBlocks.IsPartial(piece) &&
+                    (piece.OffsetBytes, piece.LengthBytes) != (100 * Block, 3 * Sector);
                 bool fails = failures == 0 && random.Next(200) == 0;
                 failures += fails ? 1 : 0;
-                Apply(piece, fails ? new byte[SizeBytes] : disk);
+                Apply(piece, fails || isCached ? new byte[SizeBytes] : disk);
                 blocks.OnEnded(piece, fails ? -Errno.EIO : 0);
             }
 
