@@ -176,6 +176,9 @@ if [[ ${1:-} == host ]]; then
     exit
 fi
 
+# The kernel asks BusyBox for modules, which unlike kmod does not wait for one that is already being loaded.
+for module in loop xfs dm-crypt; do modprobe $module; done
+for module in aesni-intel xts ecb; do modprobe -q $module || true; done
 mount --mkdir /dev/vda $store
 if ((BOOT == 1)); then install_units; fi
 for directory in /tmp /run; do mount -t tmpfs none $store$directory; done
