@@ -207,9 +207,9 @@ internal sealed class TestNode : IMetadataPeers
 
     Task<ViewReply> IMetadataPeers.WatchAsync(
         string address, ulong revision, StateMark? known, CancellationToken cancellationToken) =>
-        Unanswered == address ? HangAsync<ViewReply>(cancellationToken)
-        : AskAsync(address, "watch", async (_, metadata) =>
-            OnReply(await metadata.ReplyAsync(revision, known, s_longPoll, cancellationToken)));
+        AskAsync(address, "watch", async (_, metadata) =>
+            OnReply(await metadata.ReplyAsync(revision, known, s_longPoll, cancellationToken)))
+            .WaitAsync(cancellationToken);
 
     Task<ulong> IMetadataPeers.BarrierAsync(
         string address, bool isRelayed, CancellationToken cancellationToken) =>
@@ -232,19 +232,14 @@ internal sealed class TestNode : IMetadataPeers
             return 0;
         });
 
-    private Task<T> HangAsync<T>(CancellationToken cancellationToken)
-    {
-        Hung.TrySetResult();
-        return new TaskCompletionSource<T>().Task.WaitAsync(cancellationToken);
-    }
-
     private async Task<T> AskAsync<T>(
         string address, string what, Func<TestNode, ClusterMetadata, Task<T>> ask)
     {
         await Task.Yield();
         if (Unanswered == address)
         {
-            return await HangAsync<T>(CancellationToken.None);
+            Hung.TrySetResult();
+            return await new TaskCompletionSource<T>().Task;
         }
 
         TestNode? node = _cluster.Nodes.FirstOrDefault(node => node.Address == address);
