@@ -14,6 +14,8 @@ import struct
 import subprocess
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 
 INDEX, SIZE, BLOCK, SOCKETS, BACKEND = 1, 2, 3, 7, 10
@@ -129,22 +131,25 @@ class Device:
             return b""
         raise OSError(errno.ENOSYS, "not needed")
 
+    def reply(self, operation: int, unique: int, body: bytes) -> None:
+        try:
+            error, reply = 0, self.answer(operation, body)
+        except OSError as failure:
+            error, reply = -(failure.errno or errno.EIO), b""
+        os.write(self.fuse, struct.pack("=IiQ", 16 + len(reply), error, unique) + reply)
+
     def serve(self) -> None:
-        while True:
-            try:
-                message = os.read(self.fuse, MOST_BYTES + 4096)
-                operation, unique = struct.unpack_from("=4xIQ", message)
-                if operation == INTERRUPT:
-                    continue
-                try:
-                    error, reply = 0, self.answer(operation, message[40:])
-                except OSError as failure:
-                    error, reply = -(failure.errno or errno.EIO), b""
-                os.write(self.fuse, struct.pack("=IiQ", 16 + len(reply), error, unique) + reply)
-            except OSError as failure:
-                if failure.errno != errno.ENOENT:
-                    os.close(self.fuse)
-                    return
+        with ThreadPoolExecutor(max_workers=1) as in_turn, suppress(OSError):
+            while True:
+                with suppress(FileNotFoundError):
+                    message = os.read(self.fuse, MOST_BYTES + 4096)
+                    operation, unique = struct.unpack_from("=4xIQ", message)
+                    # losetup asks for the file of every loop device, also before the next daemon starts.
+                    if operation == GETATTR and not self.connection:
+                        self.reply(operation, unique, b"")
+                    elif operation != INTERRUPT:
+                        in_turn.submit(self.reply, operation, unique, message[40:])
+        os.close(self.fuse)
 
 
 def attributes_in(data: bytes) -> dict[int, bytes]:
