@@ -70,7 +70,8 @@ internal sealed class PartialBlocks(
         if (result == 0 && which != Middle && piece.Action == ImageAction.Read &&
             TryMerge(running.Operation, piece))
         {
-            submit(piece with { Action = ImageAction.Write });
+            // A volume's last block may be short. Only a sync then shows whether the write has failed.
+            submit(piece with { Action = ImageAction.Write, IsSynced = IsPartial(piece) });
             return;
         }
 

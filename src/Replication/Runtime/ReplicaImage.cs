@@ -54,6 +54,9 @@ internal readonly record struct ImageOperation(
 
     /// <summary>Whether <see cref="PartialBlocks"/> has made it for another operation.</summary>
     public bool IsPiece { get; init; }
+
+    /// <summary>Whether a write ends only when it is on stable media.</summary>
+    public bool IsSynced { get; init; }
 }
 
 /// <summary>
@@ -69,7 +72,6 @@ internal sealed class ReplicaImage : IDisposable
     private const int FillBytes = 256 << 10;
 
     private readonly BlockFile<Ending> _file;
-    private readonly BlockImage _image;
     private readonly Loop _loop;
     private readonly IReplicaImageOwner _owner;
     private readonly Queue<ImageOperation> _waiting = new();
@@ -89,7 +91,6 @@ internal sealed class ReplicaImage : IDisposable
     /// <exception cref="LoopFullException">The loop is at capacity.</exception>
     public ReplicaImage(BlockImage image, int blockBytes, Loop loop, IReplicaImageOwner owner)
     {
-        _image = image;
         _loop = loop;
         _owner = owner;
         _canPunch = image.CanPunchHole;
@@ -207,10 +208,7 @@ internal sealed class ReplicaImage : IDisposable
                 _file.Read(operation.Buffer, operation.OffsetBytes, ending);
                 break;
             case ImageAction.Write:
-                // A volume's last block may be short. Only a sync then shows whether the write has failed.
-                bool mayBeCached =
-                    operation.IsPiece && PartialBlocks.IsPartial(operation) && _image.HasShared;
-                _file.Write(operation.Buffer, operation.OffsetBytes, dataSync: mayBeCached, ending);
+                _file.Write(operation.Buffer, operation.OffsetBytes, operation.IsSynced, ending);
                 break;
             case ImageAction.Sync:
                 _file.DataSync(ending);

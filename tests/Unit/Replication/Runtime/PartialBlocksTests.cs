@@ -40,10 +40,9 @@ public sealed class PartialBlocksTests
                 pieces.RemoveAt(at);
                 hasShared |= random.Next(50) == 0;
 
-                // The page cache loses what it gets, except for the short last block, which is synced.
+                // The page cache loses what it gets, unless that is synced.
                 bool isCached = hasShared && piece.Action != ImageAction.Read &&
-                    PartialBlocks.IsPartial(piece) &&
-                    (piece.OffsetBytes, piece.LengthBytes) != (100 * Block, 3 * Sector);
+                    PartialBlocks.IsPartial(piece) && !piece.IsSynced;
                 bool fails = failures == 0 && random.Next(200) == 0;
                 failures += fails ? 1 : 0;
                 Apply(piece, fails || isCached ? new byte[SizeBytes] : disk);
