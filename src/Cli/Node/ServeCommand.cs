@@ -79,6 +79,8 @@ internal static class ServeCommand
             "'never' (default: 7d)"),
         Setting("snapshot-room", "How much of the data directory's filesystem snapshots may take: a " +
             "percentage or a size (default: 20%)"),
+        Setting("keep-free", "How much of the data directory's filesystem is promised to no replica: a " +
+            "percentage or a size (default: 0%)"),
         Setting("certificates", "Lifetime of the node certificates that this node issues; each node renews " +
             "its certificate after two thirds of it (default: 90d)"),
         Setting("drills", "The drills in which this node takes part: off, volume or node (default: off)"),

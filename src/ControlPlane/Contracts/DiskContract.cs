@@ -48,6 +48,9 @@ internal sealed record DiskView
     /// <summary>Its size; 0 if that is unknown.</summary>
     public long TotalBytes { get; init; }
 
+    /// <summary>The free bytes that are promised to no replica; absent for none.</summary>
+    public long? KeptFreeBytes { get; init; }
+
     /// <summary>Bytes that its replicas may still allocate.</summary>
     public long PromisedBytes { get; init; }
 

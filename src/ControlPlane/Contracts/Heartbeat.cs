@@ -5,6 +5,9 @@ namespace Ublk.ControlPlane.Contracts;
 /// <summary>The status that a node sends to the metadata voters several times a second.</summary>
 internal sealed record Heartbeat
 {
+    /// <summary>The file in the run directory that sets <see cref="IsRestartSlow"/>.</summary>
+    public const string SlowRestartFile = "slow-restart";
+
     /// <summary>Its number.</summary>
     public required uint Node { get; init; }
 
@@ -19,6 +22,9 @@ internal sealed record Heartbeat
     /// and does not serve yet.
     /// </summary>
     public required bool IsPausing { get; init; }
+
+    /// <summary>True if it stops for a restart that may take as long as a boot; else null.</summary>
+    public bool? IsRestartSlow { get; init; }
 
     /// <summary>The command level of its program; 0 from an older release.</summary>
     public int Level { get; init; }

@@ -98,6 +98,9 @@ internal sealed record NodeView
     /// <summary>The most replicas that it takes; absent if it does not tell.</summary>
     public int? MaxReplicas { get; init; }
 
+    /// <summary>Whether it can make block devices; absent if it does not tell.</summary>
+    public bool? HasDevices { get; init; }
+
     /// <summary>Number of volumes attached to it, according to the metadata.</summary>
     public required int Attachments { get; init; }
 
@@ -145,7 +148,7 @@ internal sealed record NodeView
         {
             Disk = disk.Name, Class = disk.Class,
             Refusal = RefusalOf(disk),
-        })
+        }.Keeping(disk.KeptFreeBytes ?? 0))
         .DefaultIfEmpty(new NodeCapacity(Id, 0) { Refusal = "has no disk" });
 
     private DiskState StateOfOnlyDisk() => DiskProblem is null ? DiskState.Ok : DiskState.ReadOnly;

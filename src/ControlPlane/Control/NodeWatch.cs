@@ -57,7 +57,10 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         if (beat.IsPausing)
         {
             // Do not reset the timeout: a daemon that never starts serving repeats this heartbeat.
-            seen.Beat = (seen.Beat ?? beat) with { IsPausing = true };
+            seen.Beat = (seen.Beat ?? beat) with
+            {
+                IsPausing = true, IsRestartSlow = beat.IsRestartSlow ?? seen.Beat?.IsRestartSlow,
+            };
             return;
         }
 
@@ -152,6 +155,7 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         long limitMs = seen switch
         {
             null => options.UnheardMs,
+            { Beat.IsRestartSlow: true } => options.UnheardMs,
             { Beat.IsPausing: true } => options.PausingMs,
             _ => options.SilenceMs,
         };

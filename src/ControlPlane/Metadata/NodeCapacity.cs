@@ -22,6 +22,12 @@ internal readonly record struct NodeCapacity(
     public string? Obstacle =>
         Refusal ?? (DiskProblem is null ? null : $"has a disk that takes no new files ({DiskProblem})");
 
+    private long KeptBytes { get; init; }
+
+    /// <summary>The same disk without the space of the setting 'keep-free'.</summary>
+    public NodeCapacity Keeping(long bytes) =>
+        this with { FreeBytes = Math.Max(0, FreeBytes - bytes), KeptBytes = bytes };
+
     /// <summary>Bytes available for new replicas; negative if too many were promised.</summary>
     /// <param name="overcommit">The overcommit factor (<see cref="ClusterState.Overcommit"/>).</param>
     public long LeftBytes(double overcommit) => (long)(FreeBytes * overcommit) - PromisedBytes;
@@ -31,6 +37,7 @@ internal readonly record struct NodeCapacity(
     /// <param name="overcommit">The overcommit factor.</param>
     public string? ProblemOf(long bytes, double overcommit) => bytes <= LeftBytes(overcommit) ? null
         : $"has {Sizes.Format(FreeBytes)} free" +
+            (KeptBytes > 0 ? $" beyond the {Sizes.Format(KeptBytes)} of its setting 'keep-free'" : "") +
         (PromisedBytes > 0 ? $", and its volumes may still grow by {Sizes.Format(PromisedBytes)}" : "");
 
     /// <summary>The smallest overcommit that makes the space available, rounded up to a tenth.</summary>

@@ -41,6 +41,9 @@ internal sealed class NodeDisk(string name, string folder, bool isFirst, bool is
 
     public string Folder => folder;
 
+    /// <summary>The bytes that are promised to no replica, given the size of its filesystem.</summary>
+    public required Func<long, long> KeptFreeOf { get; init; }
+
     /// <summary>Lets the bulk writes to it yield to the commits of its replicas.</summary>
     public Contention Contention { get; } = new(isPaced);
 

@@ -13,6 +13,9 @@ internal sealed class NodeDisks(
 
     private readonly ConcurrentDictionary<string, NodeDisk> _known = new(StringComparer.Ordinal);
 
+    /// <summary>The setting 'keep-free' in bytes, for a filesystem of a given size.</summary>
+    public required Func<long, long> KeptFreeOfData { get; init; }
+
     public IReadOnlyList<NodeDisk> All =>
         [.. (state().Node(directory.Identity!.Node)?.Disks ?? DiskRecord.Usual).Select(Of)];
 
@@ -30,5 +33,8 @@ internal sealed class NodeDisks(
         disk.Path, $"{FolderPrefix}{directory.Identity!.Cluster[..8]}-{directory.Identity.Node}-{disk.Name}");
 
     private NodeDisk Of(DiskRecord disk) => _known.GetOrAdd(
-        FolderOf(disk), folder => new NodeDisk(disk.Name, folder, disk.Path is null, isPaced, time));
+        FolderOf(disk), folder => new NodeDisk(disk.Name, folder, disk.Path is null, isPaced, time)
+        {
+            KeptFreeOf = disk.Path is null ? KeptFreeOfData : _ => 0,
+        });
 }

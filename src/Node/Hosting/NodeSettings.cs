@@ -51,6 +51,9 @@ internal sealed record NodeSettings
     /// <summary>How much of the disk snapshots may take.</summary>
     public SnapshotRoom SnapshotRoom { get; init; } = SnapshotRoom.Default;
 
+    /// <summary>How much of the data directory's filesystem is promised to no replica.</summary>
+    public SnapshotRoom KeepFree { get; init; } = new(0);
+
     /// <summary>Bytes for writes in flight, for each attached volume.</summary>
     public required long WindowBytes { get; init; }
 
@@ -141,7 +144,8 @@ internal sealed record NodeSettings
                 "addresses with commas between them"),
             OrphanLife = Parse<TimeSpan?>(
                 configuration, "orphans", TimeSpan.FromDays(7), TryOrphanLife, "1s to 365d, or never"),
-            SnapshotRoom = SnapshotRoomOf(configuration),
+            SnapshotRoom = ShareOf(configuration, "snapshot-room", SnapshotRoom.Default),
+            KeepFree = ShareOf(configuration, "keep-free", new(0)),
             WindowBytes = Parse(configuration, "window", 32L << 20, TryWindow,
                 $"a size of {Sizes.Format(MinWindowBytes)} to {Sizes.Format(MaxWindowBytes)}"),
             BacklogBytes = Parse(configuration, "backlog", 512L << 20, TryBacklog, "8M to 64G, or off"),
@@ -203,9 +207,9 @@ internal sealed record NodeSettings
         }
     }
 
-    private static SnapshotRoom SnapshotRoomOf(IConfigurationRoot configuration) => Parse(
-        configuration, Spelled(configuration, "snapshot-room"), SnapshotRoom.Default, SnapshotRoom.TryParse,
-        "0% to 100%, or a size of at least 1M");
+    private static SnapshotRoom ShareOf(IConfigurationRoot configuration, string name, SnapshotRoom usual) =>
+        Parse(configuration, Spelled(configuration, name), usual, SnapshotRoom.TryParse,
+            "0% to 100%, or a size of at least 1M");
 
     private static ControlOptions ControlOf(IConfigurationRoot configuration)
     {
@@ -252,7 +256,7 @@ internal sealed record NodeSettings
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
             "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills", "pacing",
             "web", "notify", "notify-severity", "telemetry", "polling", "remote", "snapshot-room", "batching",
-            "fast-records", "status-timeout", "rebuild-slots", "backlog", "hot-set",
+            "fast-records", "status-timeout", "rebuild-slots", "backlog", "hot-set", "keep-free",
         ];
 
     private delegate bool Parser<T>(string text, out T value);

@@ -131,6 +131,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         Nonce = _host.Nonce,
         HasDevices = _host.HasDevices,
         IsPausing = isPausing,
+        IsRestartSlow = isPausing && _host.Run.IsRestartSlow ? true : null,
         Level = ClusterRules.Level,
         BadDisks = _host.Replicas.Disks.All.Where(disk => disk.Health.State != DiskState.Ok)
             .Select(disk => disk.Name).ToArray() is [_, ..] bad ? bad : null,
@@ -201,7 +202,10 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         metadata = await StartMetadataAsync(directory, settings, credentials, peers, time, log);
         NodeLives lives = NodeLives.Begin(directory);
         bool isWitness = metadata.State.Node(identity.Node) is { IsWitness: true };
-        var disks = new NodeDisks(directory, Known, settings.Pacing == OnOff.On, time);
+        var disks = new NodeDisks(directory, Known, settings.Pacing == OnOff.On, time)
+        {
+            KeptFreeOfData = settings.KeepFree.BytesOf,
+        };
         NodeLoops loops = isWitness ? NodeLoops.None() : await StartLoopsAsync(
             identity with { Address = address }, lives, settings, credentials, disks, context, log);
         var replicas = new NodeReplicas(directory, metadata, disks, loops, time);

@@ -41,6 +41,7 @@ internal static class ShownSettings
         ["rebuild"] = settings.Control.RebuildMs > 0 ? $"{settings.Control.RebuildMs / 1000}s" : "never",
         ["orphans"] = settings.OrphanLife is { } life ? $"{life.TotalSeconds}s" : "never",
         ["snapshot-room"] = $"{settings.SnapshotRoom}",
+        ["keep-free"] = $"{settings.KeepFree}",
         ["certificates"] = $"{settings.CertificateLife.TotalSeconds}s",
         ["drills"] = ValueWords.Of(settings.Drills),
         ["web"] = settings.Web?.ToString() ?? "off",

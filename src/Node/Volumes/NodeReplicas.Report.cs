@@ -144,6 +144,7 @@ internal sealed partial class NodeReplicas
             Problem = health.Problem,
             FreeBytes = survey.FreeBytes,
             TotalBytes = survey.TotalBytes,
+            KeptFreeBytes = disk.KeptFreeOf(survey.TotalBytes) is > 0 and var kept ? kept : null,
             PromisedBytes = _room.Read(state, disk, survey).PromisedBytes,
         };
     }

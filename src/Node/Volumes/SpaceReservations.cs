@@ -106,7 +106,8 @@ internal sealed class SpaceReservations(
             }
         }
 
-        return new NodeCapacity(node, survey.FreeBytes, promised);
+        return new NodeCapacity(node, survey.FreeBytes, promised)
+            .Keeping(disk.KeptFreeOf(survey.TotalBytes));
     }
 
     private long PromisedTo(

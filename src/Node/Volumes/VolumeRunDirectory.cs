@@ -1,5 +1,6 @@
 using System.Globalization;
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Volumes.Devices;
 using Ublk.Replication.State;
 
@@ -20,9 +21,12 @@ internal sealed class VolumeRunDirectory(string root)
         ["*.server", "*.device", "*.started", "*.standby", "*.exclusion", "*.guest"];
 
     private readonly string _path = Path.Combine(root, "volumes");
+    private readonly string _slowRestart = Path.Combine(root, Heartbeat.SlowRestartFile);
 
     /// <summary>The directory of the replicas' live pages.</summary>
     public string LiveDirectory { get; } = Path.Combine(root, "live");
+
+    public bool IsRestartSlow => File.Exists(_slowRestart);
 
     /// <summary>Where NBD clients find a volume that is exported without an address.</summary>
     public string SocketOf(string volume) => Path.Combine(_path, $"{volume}.nbd");

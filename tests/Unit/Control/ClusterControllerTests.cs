@@ -141,6 +141,19 @@ public sealed class ClusterControllerTests
     }
 
     [Fact]
+    public void ASlowRestartHasAsLongAsABootButOnlyOnce()
+    {
+        Pass(5000, 1, 2, 3);
+        _controller.Hear(BeatOf(3) with { IsPausing = true, IsRestartSlow = true }, _nowMs);
+        Assert.Empty(Pass(_options.UnheardMs / 2, 1, 2).Actions);
+        _controller.Hear(BeatOf(3) with { IsPausing = true, Nonce = 0 }, _nowMs);
+        Assert.Empty(Pass(_options.UnheardMs / 2 - 200, 1, 2).Actions);
+
+        Pass(5000, 1, 2, 3);
+        Assert.Single(Pass(_options.SilenceMs + 200, 1, 2).Actions);
+    }
+
+    [Fact]
     public void ADaemonThatIsStoppedInOrderHasLonger()
     {
         Pass(5000, 1, 2, 3);

@@ -3,7 +3,7 @@ using Ublk.Common;
 
 namespace Ublk.Node.Snapshots.Storage;
 
-/// <summary>The setting for how much of a node's disk its snapshots and cuts may take.</summary>
+/// <summary>A part of a disk in a setting, such as the part that snapshots and cuts may take.</summary>
 /// <param name="Percent">A share of the filesystem.</param>
 /// <param name="Bytes">A size instead; null for the share.</param>
 internal sealed record SnapshotRoom(int Percent, long? Bytes = null)
