@@ -31,7 +31,8 @@ internal sealed record VoterStep(VoterStepKind Kind, string? Leaving, params IRe
 
 /// <summary>
 /// Chooses the metadata voters: one in a cluster of one or two nodes, three in a larger one. To minimize
-/// changes, a voter stays one until it is removed or absent, or must make way for a witness.
+/// changes, a voter stays one until it is removed or absent, or must make way for a witness or for a
+/// node with disks.
 /// </summary>
 internal static class VoterPlan
 {
@@ -61,7 +62,8 @@ internal static class VoterPlan
                 string[] followers = [.. voters.Where(voter => voter != self)];
                 string? leaving = gone ??
                     Array.Find(followers, voter => watch.IsAbsent(voter) && !isReachable(voter)) ??
-                    (IsDue(state, voters, fit[0], watch) ? Least(state, self, followers, isReachable) : null);
+                    (IsDue(state, voters, fit[0], watch) ? Least(state, self, followers, isReachable) : null) ??
+                    Array.Find(followers, voter => MakesWay(state, voters, voter, fit[0], watch));
 
                 // Between the two steps the log depends on the follower that stays.
                 return leaving is not null && isReachable(followers.First(voter => voter != leaving))
@@ -74,7 +76,7 @@ internal static class VoterPlan
     /// <summary>
     /// Addresses of the nodes that can become voters, best first: those that are not doubted, active
     /// nodes, a witness if none votes and otherwise data nodes, those in a failure domain that no voter or
-    /// earlier candidate uses, then the lowest number.
+    /// earlier candidate uses, those with a disk, then the lowest number.
     /// </summary>
     /// <param name="isReachable">Whether a node answers now, by its address.</param>
     public static IReadOnlyList<string> Candidates(
@@ -91,7 +93,8 @@ internal static class VoterPlan
             NodeRecord best = left.OrderBy(node => watch.IsDoubted(AddressOf(node)))
                 .ThenBy(node => node.Standing != NodeStanding.Active)
                 .ThenBy(node => node.IsWitness == hasWitness)
-                .ThenBy(node => taken.Contains(DomainOf(node))).ThenBy(node => node.Id).First();
+                .ThenBy(node => taken.Contains(DomainOf(node))).ThenBy(node => node.Disks.Count == 0)
+                .ThenBy(node => node.Id).First();
             _ = left.Remove(best);
             _ = taken.Add(DomainOf(best));
             hasWitness |= best.IsWitness;
@@ -113,6 +116,13 @@ internal static class VoterPlan
         ClusterState state, IReadOnlyList<string> voters, string candidate, VoterWatch watch) =>
         NodeAt(state, candidate) is { IsWitness: true, Standing: NodeStanding.Active } &&
         !watch.IsDoubted(candidate) && !HasWitness(state, voters);
+
+    // Nodes without disks tend to come and go, so one keeps its vote only for the sake of a failure domain.
+    private static bool MakesWay(
+        ClusterState state, IReadOnlyList<string> voters, string voter, string candidate, VoterWatch watch) =>
+        NodeAt(state, voter) is { Disks.Count: 0 } old && !watch.IsDoubted(candidate) &&
+        NodeAt(state, candidate) is { TakesReplicas: true } next && (DomainOf(next) == DomainOf(old) ||
+            !state.Nodes.Where(IsAmong(voters)).Any(one => DomainOf(one) == DomainOf(next)));
 
     // The follower that is missed least.
     private static string Least(

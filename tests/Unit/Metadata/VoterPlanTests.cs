@@ -155,6 +155,19 @@ public sealed class VoterPlanTests
         Assert.Equal("None", Next(world, "abc", "", watch));
     }
 
+    [Fact]
+    public void ANodeWithoutDisksVotesOnlyForTheSakeOfADomain()
+    {
+        ClusterWorld world = Of(4);
+        world.Done(new SetDisks(2, world.State.Node(2)!.Version, []));
+        Assert.Equal("Grow +c +d", Next(world, "a"));
+        Assert.Equal("Replace -b +d", Next(world, "abc"));
+        Assert.Equal("None", Next(world, "abc", silent: "c"));
+        Change(world, 3, domain: "rack");
+        Change(world, 4, domain: "rack");
+        Assert.Equal("None", Next(world, "abc"));
+    }
+
     private static VoterWatch Watch(ClusterWorld world, uint silent, NodeSilence silence)
     {
         var watch = new VoterWatch();
