@@ -43,6 +43,9 @@ internal sealed class NodeDirectory : IDisposable
     /// <summary>What 'doctor --power-cut' leaves here, perhaps before the node has joined.</summary>
     public const string PowerCutFile = "qublk-power-cut";
 
+    /// <summary>Where the Helm chart keeps the files of removed nodes that had this directory.</summary>
+    public const string RemovedFolder = "removed";
+
     private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
     private const UnixFileMode PrivateDirectory = Private | UnixFileMode.UserExecute;
     private const UnixFileMode Public = Private | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
@@ -261,7 +264,7 @@ internal sealed class NodeDirectory : IDisposable
         string[] ours =
         [
             "lock", "lost+found", .. Own(AuthorityPath), .. Own(KeyPath), .. Own(IdentityPath),
-            .. Own(DiskPath), .. Own(BeginningPath), PowerCutFile,
+            .. Own(DiskPath), .. Own(BeginningPath), PowerCutFile, RemovedFolder,
         ];
         foreach (string entry in Directory.EnumerateFileSystemEntries(Root))
         {

@@ -19,6 +19,9 @@ namespace Ublk.Csi.Daemons;
 internal sealed record ClusterFormation(string SecretName, string Host, string Address, string DomainLabel)
 {
     private const string Founder = "founder", Cluster = "cluster", Token = "token", Nodes = "nodes";
+
+    // A revision of the metadata, and the names of its nodes.
+    private const string Members = "members";
     private const long TokenSeconds = 86_400;
 
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
@@ -27,9 +30,21 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
     // Until then it is usual that the daemon does not answer yet, or that the founder has offered no token.
     private static readonly TimeSpan s_start = TimeSpan.FromSeconds(10);
 
+    /// <summary>
+    /// Whether a node has been removed. Nobody answers such a node, so only the Secret can tell it.
+    /// </summary>
+    public static bool IsRemoved(ClusterView own, Secret secret) =>
+        own is { Leader: null, Node: { } name } && secret.Text(Cluster) == own.Cluster &&
+        secret.Text(Members)?.Split(' ') is [var first, .. var names] && !names.Contains(name) &&
+        ulong.TryParse(first, null, out ulong revision) &&
+        (revision >= own.Revision || own.Nodes.All(node => node.Name != name));
+
+    /// <summary>Returns when this node has been removed, although its Node is in service.</summary>
     public async Task RunAsync(
-        AdminClient daemon, KubeClient api, ILogger log, TimeProvider time, CancellationToken ending)
+        AdminClient daemon, KubeClient api, NodeGroup group, ILogger log, TimeProvider time,
+        CancellationToken ending)
     {
+        Task? disks = null;
         var failures = new FailureLog(log, "the forming of the cluster waits");
         for (long began = time.GetTimestamp(); ;)
         {
@@ -40,10 +55,23 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
                 string key = KubeObject.KeyOf(api.Namespace, SecretName);
                 Secret secret = await api.GetAsync(KubeKind.Secrets, key, ending) ??
                     throw new KubeException(null, $"there is no Secret {key}; 'helm upgrade' creates it");
-                await (cluster.Cluster is null ? EnterAsync(daemon, api, secret, ending)
-                    : OfferTokenAsync(daemon, api, secret, cluster, time.GetUtcNow(), ending));
+                if (cluster.Cluster is null)
+                {
+                    await EnterAsync(daemon, api, secret, mayFound: !group.StoresNothing(), ending);
+                    pause = TimeSpan.Zero;
+                }
+                else if (!IsRemoved(cluster, secret))
+                {
+                    disks ??= group.SetUpDisksAsync(daemon, log, time, ending);
+                    await OfferTokenAsync(daemon, api, secret, cluster, time.GetUtcNow(), ending);
+                    pause = cluster.Leader is null ? s_start : s_rest;
+                }
+                else if (await api.GetAsync(KubeKind.Nodes, Host, ending) is { IsCordoned: false })
+                {
+                    return;
+                }
+
                 failures.Clear();
-                pause = cluster.Cluster is null ? TimeSpan.Zero : s_rest;
             }
             catch (KubeException raced) when (raced.Status == HttpStatusCode.Conflict)
             {
@@ -57,6 +85,11 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
                 }
             }
 
+            if (disks is { IsFaulted: true })
+            {
+                await disks;
+            }
+
             await Task.Delay(pause, time, ending);
         }
     }
@@ -65,10 +98,17 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
         KubeClient api, Secret secret, JsonObject texts, CancellationToken ended) =>
         api.PatchAsync(KubeKind.Secrets, secret, new() { ["stringData"] = texts }, ended);
 
-    private async Task EnterAsync(AdminClient daemon, KubeClient api, Secret secret, CancellationToken ended)
+    private async Task EnterAsync(
+        AdminClient daemon, KubeClient api, Secret secret, bool mayFound, CancellationToken ended)
     {
         if (secret.Text(Token) is null)
         {
+            if (!mayFound)
+            {
+                throw new CommandException(
+                    ExitCode.Busy, "this node stores nothing, so another one must create the cluster");
+            }
+
             secret = (secret.Text(Founder) ?? secret.Text(Cluster)) is null
                 ? await WriteAsync(api, secret, new() { [Founder] = Host }, ended) : secret;
             if (secret.Text(Founder) != Host || secret.Text(Cluster) is not null)
@@ -113,9 +153,11 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
         TokenView? spare = made;
         try
         {
-            _ = await WriteAsync(
-                api, secret, new() { [Cluster] = cluster.Cluster, [Token] = made.Token, [Nodes] = nodes },
-                ended);
+            _ = await WriteAsync(api, secret, new()
+            {
+                [Cluster] = cluster.Cluster, [Token] = made.Token, [Nodes] = nodes,
+                [Members] = $"{cluster.Revision} {string.Join(' ', cluster.Nodes.Select(one => one.Name))}",
+            }, ended);
             spare = old;
         }
         finally

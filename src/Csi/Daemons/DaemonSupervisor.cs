@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Grpc.Core;
 using Microsoft.Extensions.Logging;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
@@ -15,32 +14,79 @@ namespace Ublk.Csi.Daemons;
 internal static class DaemonSupervisor
 {
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_askLimit = TimeSpan.FromSeconds(3);
 
-    /// <summary>Returns when the daemon was stopped.</summary>
+    /// <summary>Returns when the daemon was stopped, or must begin anew.</summary>
     /// <exception cref="CommandException">It has failed in a way that no restart can mend.</exception>
     public static async Task RunAsync(
-        ClusterFormation formation, AdminClient daemon, ILoggerFactory logs, TimeProvider time,
-        CancellationToken ending)
+        ClusterFormation formation, string groups, AdminClient daemon, ILoggerFactory logs, TimeProvider time,
+        DaemonHold hold, CancellationToken ending)
     {
         using var api = new KubeClient();
         ILogger log = logs.CreateLogger("qublk");
-        await LoadDriversAsync(log, time);
-        Task serving = ServeAsync(log, time, ending);
-        Task first = await Task.WhenAny(serving, formation.RunAsync(daemon, api, log, time, ending));
-        await (first.IsCanceled ? serving : first);
+        await KernelModules.LoadAsync(new SystemPrograms(time), log);
+        NodeGroup group = await NodeGroup.FindAsync(groups, formation.Host, api, log, time, ending);
+        group.ExportSettings();
+        File.Delete(PodFiles.SlowRestart);
+        PodFiles.SetAsideIfRemoved(time.GetUtcNow());
+        using var stopping = new CancellationTokenSource();
+        Task serving = ServeAsync(hold, log, time, stopping.Token);
+        Task forming = formation.RunAsync(daemon, api, group, log, time, ending);
+        Task first = await Task.WhenAny(serving, forming);
+        if (ending.IsCancellationRequested)
+        {
+            await AnnounceReplacementAsync(api, log, time);
+        }
+
+        await stopping.CancelAsync();
+        await serving;
+        await first;
+        if (forming.IsCompletedSuccessfully)
+        {
+            PodFiles.MarkRemoved();
+            log.Said("this node was removed from the cluster, and joins as a new one after a restart");
+        }
     }
 
-    private static async Task ServeAsync(ILogger log, TimeProvider time, CancellationToken ending)
+    // A deleted pod has a successor, which a busy kubelet may be slow to start. The pod of a host that shuts
+    // down is not deleted, so its volumes fail over as soon as ever.
+    private static async Task AnnounceReplacementAsync(KubeClient api, ILogger log, TimeProvider time)
+    {
+        using var limit = new CancellationTokenSource(s_askLimit, time);
+        try
+        {
+            if (Environment.GetEnvironmentVariable("POD_NAME") is { } name &&
+                await api.GetAsync(KubeKind.Pods, KubeObject.KeyOf(api.Namespace, name), limit.Token) is
+                    { IsDeleted: true })
+            {
+                await File.WriteAllTextAsync(PodFiles.SlowRestart, "", CancellationToken.None);
+            }
+        }
+        catch (Exception failure) when (failure is KubeException or OperationCanceledException or IOException)
+        {
+            log.Failed("the cluster is not told that a new pod follows", failure.Message);
+        }
+    }
+
+    private static async Task ServeAsync(
+        DaemonHold hold, ILogger log, TimeProvider time, CancellationToken ending)
     {
         while (!ending.IsCancellationRequested)
         {
+            await hold.WaitWhileAskedAsync(ending);
             ProcessStartInfo start = OwnProgram.StartOf(["serve"]);
             start.RedirectStandardInput = start.RedirectStandardOutput = start.RedirectStandardError = false;
             using Process daemon = Process.Start(start)!;
             await using (ending.Register(
                 () => ProcessSignals.Send(daemon.Id, ProcessSignal.Terminate, () => !daemon.HasExited)))
             {
-                await daemon.WaitForExitAsync(CancellationToken.None);
+                Task exited = daemon.WaitForExitAsync(CancellationToken.None);
+                if (await hold.IsAskedBeforeAsync(exited))
+                {
+                    _ = ProcessSignals.Send(daemon.Id, ProcessSignal.Terminate, () => !daemon.HasExited);
+                }
+
+                await exited;
             }
 
             if ((ExitCode)daemon.ExitCode is ExitCode.Usage or ExitCode.NoPermission or ExitCode.BadImage)
@@ -50,22 +96,6 @@ internal static class DaemonSupervisor
 
             log.Said($"the daemon has ended with exit code {daemon.ExitCode}");
             await Task.Delay(s_pause, time, CancellationToken.None);
-        }
-    }
-
-    // Both, because only the daemon can tell whether the kernel's ublk is new enough.
-    private static async Task LoadDriversAsync(ILogger log, TimeProvider time)
-    {
-        foreach (string[] module in (string[][])[["ublk_drv"], ["nbd", "nbds_max=0"]])
-        {
-            try
-            {
-                await new SystemPrograms(time).RunAsync(["modprobe", .. module]);
-            }
-            catch (RpcException failure)
-            {
-                log.Said($"the module {module[0]} is not loaded: {failure.Status.Detail}");
-            }
         }
     }
 }

@@ -10,10 +10,33 @@ image: {{ printf "%s:%s" .Values.image.repository (toString .Values.image.tag) |
 imagePullPolicy: IfNotPresent
 {{- end }}
 
-{{/* Where all three kinds of pods run: each needs the daemon of its node. */}}
-{{- define "qublk.placement" -}}
+{{/* The nodes that the values select. */}}
+{{- define "qublk.selection" -}}
 nodeSelector: {{ merge (dict "kubernetes.io/os" "linux") .Values.nodeSelector | toJson }}
 tolerations: {{ append .Values.tolerations (dict "key" "qublk.csi/fenced" "operator" "Exists") | toJson }}
+{{- end }}
+
+{{/* The annotation of a DaemonSet from which the controllers learn the selection. */}}
+{{- define "qublk.selectionAnnotation" -}}
+qublk.csi/placement: {{ include "qublk.selection" . | fromYaml | toJson | squote }}
+{{- end }}
+
+{{/*
+Daemons and plugins run where a controller has set the first label, or the driver has registered. So neither a taint
+nor a new selector takes them from under a volume.
+*/}}
+{{- define "qublk.placement" -}}
+affinity:
+  nodeAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      nodeSelectorTerms:
+        - matchExpressions: [{key: qublk.csi/selected, operator: Exists}]
+        - matchExpressions: [{key: qublk.csi/node, operator: Exists}]
+tolerations: [{operator: Exists}]
+{{ include "qublk.podBasics" . }}
+{{- end }}
+
+{{- define "qublk.podBasics" -}}
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
 enableServiceLinks: false
 {{- end }}
@@ -40,12 +63,20 @@ subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.root.Releas
 {{- end }}
 
 {{- define "qublk.daemonPod" -}}
+{{- $disks := .Values.daemon.disks | default list }}
+{{- range .Values.daemon.groups }}
+{{- range .disks }}{{ $disks = append $disks .path | uniq }}{{ end }}
+{{- end -}}
 {{ include "qublk.placement" . }}
 serviceAccountName: {{ .Release.Name }}-daemon
 # At a shutdown of the node, the kubelet stops pods of this class last.
-priorityClassName: system-node-critical
+{{ include "qublk.podSettings" (list .Values.daemon "system-node-critical") }}
 terminationGracePeriodSeconds: 60
 hostNetwork: true
+{{- if (.Values.backup).secret }}
+# The endpoint of S3 may be a Service.
+dnsPolicy: ClusterFirstWithHostNet
+{{- end }}
 # Some kernels refuse a ublk server in another PID namespace.
 hostPID: true
 containers:
@@ -58,8 +89,12 @@ containers:
       - --node=$(NODE_NAME)
       - --address=$(QUBLK_ADDRESS)
       - --domain-label={{ .Values.daemon.domainLabel }}
+      {{- with .Values.daemon.groups }}
+      - {{ printf "--groups=%s" (toJson .) | quote }}
+      {{- end }}
     env:
       - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+      - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
       - {name: QUBLK_ADDRESS, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
       {{- if .Values.monitoring.serviceMonitor }}
       - {name: QUBLK_WEB, value: $(QUBLK_ADDRESS)}
@@ -67,8 +102,8 @@ containers:
       {{- range $name, $value := .Values.daemon.settings }}
       - {name: QUBLK_{{ $name | upper | replace "-" "_" }}, value: {{ toString $value | quote }}}
       {{- end }}
-    securityContext: {privileged: true}
-    resources: {{ toJson .Values.daemon.resources }}
+      {{- include "qublk.extra" .Values.daemon.extraEnv | nindent 6 }}
+    {{- include "qublk.containerSettings" (list .Values.daemon (dict "privileged" true)) | nindent 4 }}
     # No liveness probe: a restart would only add a pause.
     readinessProbe:
       exec: {command: [qublk, csi, probe]}
@@ -79,20 +114,35 @@ containers:
       - {name: data, mountPath: /var/lib/qublk}
       - {name: dev, mountPath: /dev}
       - {name: modules, mountPath: /lib/modules, readOnly: true}
-      {{- range $index, $path := .Values.daemon.disks }}
+      {{- range $index, $path := $disks }}
       - {name: disk-{{ $index }}, mountPath: {{ quote $path }}}
       {{- end }}
+      {{- if (.Values.backup).secret }}
+      - {name: backup-secret, mountPath: /etc/qublk/backup, readOnly: true}
+      {{- end }}
+      {{- include "qublk.extra" .Values.daemon.extraVolumeMounts | nindent 6 }}
 volumes:
   - {name: run, hostPath: {path: {{ quote .Values.runDir }}, type: DirectoryOrCreate}}
   - {name: data, hostPath: {path: {{ quote .Values.daemon.dataDir }}, type: DirectoryOrCreate}}
   - {name: dev, hostPath: {path: /dev}}
   - {name: modules, hostPath: {path: {{ quote .Values.daemon.modulesDir }}}}
-  {{- range $index, $path := .Values.daemon.disks }}
+  {{- with (.Values.backup).secret }}
+  # Without the restore key. It is optional, because a missing Secret must not stop the volumes.
+  - name: backup-secret
+    secret:
+      secretName: {{ quote . }}
+      optional: true
+      defaultMode: 0400
+      items: [{key: credentials, path: credentials}, {key: ca.pem, path: ca.pem}, {key: naming.key, path: naming.key}]
+  {{- end }}
+  {{- include "qublk.extra" .Values.daemon.extraVolumes | nindent 2 }}
+  {{- range $index, $path := $disks }}
   - {name: disk-{{ $index }}, hostPath: {path: {{ quote $path }}, type: DirectoryOrCreate}}
   {{- end }}
 {{- end }}
 
 {{/* The controller replaces each daemon whose pod has another revision than its DaemonSet. */}}
 {{- define "qublk.revision" -}}
-qublk.csi/daemon-revision: {{ include "qublk.daemonPod" . | sha256sum | trunc 12 | quote }}
+{{- $metadata := pick .Values.daemon "podLabels" "podAnnotations" | toJson -}}
+qublk.csi/daemon-revision: {{ include "qublk.daemonPod" . | cat $metadata | sha256sum | trunc 12 | quote }}
 {{- end }}

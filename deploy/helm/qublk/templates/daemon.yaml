@@ -2,6 +2,7 @@
 cluster:
   - {apiGroups: [""], resources: [nodes], verbs: [get]}
 own:
+  - {apiGroups: [""], resources: [pods], verbs: [get]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [{{ .Release.Name }}-cluster], verbs: [get, patch]}
 {{- end }}
 {{- if .Values.daemon.enabled }}
@@ -18,7 +19,9 @@ apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: {{ .Release.Name }}-daemon
-  annotations: {{- include "qublk.revision" . | nindent 4 }}
+  annotations:
+    {{- include "qublk.revision" . | nindent 4 }}
+    {{- include "qublk.selectionAnnotation" . | nindent 4 }}
 spec:
   # The controller deletes the pods, each when 'qublk upgrade plan' calls that safe.
   updateStrategy: {type: OnDelete}
@@ -27,6 +30,8 @@ spec:
   template:
     metadata:
       labels: {{- include "qublk.labels" (list . "daemon") | nindent 8 }}
+        {{- include "qublk.extra" .Values.daemon.podLabels | nindent 8 }}
       annotations: {{- include "qublk.revision" . | nindent 8 }}
+        {{- include "qublk.extra" .Values.daemon.podAnnotations | nindent 8 }}
     spec: {{- include "qublk.daemonPod" . | nindent 6 }}
 {{- end }}

@@ -1,0 +1,150 @@
+using System.Text.Json;
+using Microsoft.Extensions.Logging;
+using Ublk.Common;
+using Ublk.ControlPlane.Client;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Csi.Kubernetes;
+using Ublk.Uring;
+
+namespace Ublk.Csi.Daemons;
+
+internal sealed record GroupDisk(string Path, string? Name, string? Class);
+
+/// <summary>An entry of the chart's value daemon.groups.</summary>
+/// <param name="UseDataDir">Whether the data directory stores replicas; null leaves that as it is.</param>
+internal sealed record NodeGroup(
+    Dictionary<string, string>? NodeSelector = null, Dictionary<string, JsonElement>? Settings = null,
+    GroupDisk[]? Disks = null, bool? UseDataDir = null)
+{
+    private const string KeepFree = "QUBLK_KEEP_FREE";
+
+    // By default, the kubelet evicts pods when less than 15% of its images' filesystem is free.
+    private const string KubeletReserve = "15%";
+
+    /// <summary>The first group that selects a Node; an empty one if none does.</summary>
+    public static async Task<NodeGroup> FindAsync(
+        string json, string host, KubeClient api, ILogger log, TimeProvider time, CancellationToken ending)
+    {
+        NodeGroup[] groups = Parse(json);
+        var failures = new FailureLog(log, "the daemon waits for the labels of its Node");
+        for (; groups.Length > 0; await Task.Delay(TimeSpan.FromSeconds(1), time, ending))
+        {
+            try
+            {
+                KubeNode node = await api.GetAsync(KubeKind.Nodes, host, ending) ??
+                    throw new KubeException(null, $"there is no Node {host}");
+                return Array.Find(groups, group => node.HasLabels(group.NodeSelector ?? [])) ?? new();
+            }
+            catch (KubeException failure)
+            {
+                failures.Tell(failure.Message);
+            }
+        }
+
+        return new NodeGroup();
+    }
+
+    public bool StoresNothing() => this is { UseDataDir: false, Disks: null or [] };
+
+    /// <summary>Puts the settings into the environment, which the daemon inherits.</summary>
+    public void ExportSettings()
+    {
+        foreach ((string name, JsonElement value) in Settings ?? [])
+        {
+            string variable = $"QUBLK_{name.ToUpperInvariant().Replace('-', '_')}";
+            Environment.SetEnvironmentVariable(variable, value.ToString());
+        }
+
+        if (Environment.GetEnvironmentVariable(KeepFree) is null && IsKubelets(PodFiles.Data))
+        {
+            Environment.SetEnvironmentVariable(KeepFree, KubeletReserve);
+        }
+    }
+
+    /// <summary>
+    /// Gives the node the group's disks, and ends when it has them. So an operator can still drain one.
+    /// </summary>
+    public async Task SetUpDisksAsync(
+        AdminClient daemon, ILogger log, TimeProvider time, CancellationToken ending)
+    {
+        var failures = new FailureLog(log, "the node lacks the disks of its group");
+        for (int seconds = 1; ; seconds = Math.Min(60, seconds * 2))
+        {
+            try
+            {
+                ClusterView cluster = await daemon.CallAsync(ClusterApi.Status, ending);
+                if (cluster.Nodes.FirstOrDefault(one => one.Name == cluster.Node) is { } node)
+                {
+                    // Each is tried, also if another one fails.
+                    await Task.WhenAll([
+                        SetDataDirAsync(daemon, node, ending),
+                        .. (Disks ?? []).Select(disk => AddAsync(daemon, node, disk, ending))]);
+                    return;
+                }
+            }
+            catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+            {
+                failures.Tell(failure.Message);
+            }
+
+            await Task.Delay(TimeSpan.FromSeconds(seconds), time, ending);
+        }
+    }
+
+    private static NodeGroup[] Parse(string json)
+    {
+        try
+        {
+            return JsonSerializer.Deserialize(json, KubeJson.Default.NodeGroupArray) ?? [];
+        }
+        catch (JsonException wrong)
+        {
+            throw new CommandException(ExitCode.Usage, $"--groups is no list of groups: {wrong.Message}");
+        }
+    }
+
+    // The kubelet mounts /etc/hosts from its own directory.
+    private static bool IsKubelets(string path) =>
+        PathStatus.DeviceOf(path) == PathStatus.DeviceOf("/etc/hosts");
+
+    private static async Task AddAsync(
+        AdminClient daemon, NodeView node, GroupDisk disk, CancellationToken ended)
+    {
+        DiskRequest request =
+            DiskRequest.Checked(new() { Path = disk.Path, Name = disk.Name, Class = disk.Class });
+        if (node.AllDisks().Any(
+            one => one.Path == request.Path && (one.IsDraining || one.Class == (disk.Class ?? one.Class))))
+        {
+            return;
+        }
+
+        if (IsKubelets(disk.Path))
+        {
+            throw new CommandException(ExitCode.Busy, $"{disk.Path} is on the kubelet's filesystem",
+                "mount a disk there, and then delete this pod");
+        }
+
+        _ = await daemon.CallAsync(DiskApi.AddDisk, request, ended);
+    }
+
+    private async Task SetDataDirAsync(AdminClient daemon, NodeView node, CancellationToken ended)
+    {
+        DiskView? data = node.DiskOf(DiskRecord.FirstName);
+        if (UseDataDir == true && data is not { IsDraining: false })
+        {
+            _ = await daemon.CallAsync(DiskApi.AddDisk, new() { Path = PodFiles.Data }, ended);
+        }
+        else if (UseDataDir == false && data is not null)
+        {
+            if (data.Replicas > 0)
+            {
+                _ = await daemon.CallAsync(DiskApi.DrainDisk.For(node.Name, data.Name), new(), ended);
+                throw new CommandException(
+                    ExitCode.Busy, "its data directory still has replicas", "see 'qublk job list'");
+            }
+
+            await daemon.CallAsync(DiskApi.RemoveDisk.For(node.Name, data.Name), ended);
+        }
+    }
+}

@@ -1,0 +1,203 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+
+namespace Ublk.Csi.Membership;
+
+internal enum MemberAction { None, Cordon, Uncordon, MoveReplica, Drain, Remove }
+
+/// <summary>What is to happen to a node now.</summary>
+/// <param name="Obstacle">Why its drain or its removal waits; null if none does.</param>
+internal sealed record MemberStep(Member Member, string? Obstacle, MemberAction Action = MemberAction.None)
+{
+    /// <summary>The replica that is to move.</summary>
+    public (string Volume, uint Id) Replica { get; init; }
+
+    public bool MayGo => Member.IsCordoned && Obstacle is null;
+}
+
+/// <summary>
+/// Decides which Nodes may be drained, and what they hand over first. A drain does not tell whether its Node
+/// will return, so volumes must survive if it never does, detached ones too. No threads, clocks or I/O.
+/// </summary>
+/// <param name="staying">The volumes of DaemonSets' pods, which no drain detaches.</param>
+internal sealed class DrainPlan(
+    ClusterView cluster, IReadOnlyList<Member> members, IReadOnlySet<string> staying, DateTimeOffset now)
+{
+    // A cordon does not tell whether a drain follows, so cordoned Nodes take turns. kubectl repeats a refused
+    // eviction every 5 s.
+    private static readonly TimeSpan s_turn = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan s_jobRetry = TimeSpan.FromMinutes(1);
+
+    private readonly HashSet<string> _away = [.. members.Where(one => one.IsAway).Select(one => one.Name)];
+
+    /// <summary>A step for each member. It may be called once.</summary>
+    public List<MemberStep> Steps()
+    {
+        List<MemberStep> steps = [];
+        foreach (Member member in members.OrderByDescending(one => one.SinceTurn).ThenBy(one => one.View.Id))
+        {
+            MemberStep step = StepOf(member);
+            steps.Add(step);
+            if (step.MayGo || step.Action == MemberAction.Remove)
+            {
+                _ = _away.Add(member.Name);
+            }
+        }
+
+        return steps;
+    }
+
+    // Enough for a write, and for the next attach.
+    private static int NeededBy(VolumeView volume)
+    {
+        int writing = volume.WriteQuorum, attaching = volume.Replicas.Count(one => one.Decides) + 1 - writing;
+        return volume is { Degrade: DegradePolicy.Auto, IsLatched: not true }
+            ? Math.Min(writing, attaching) : Math.Max(writing, attaching);
+    }
+
+    private MemberStep StepOf(Member member)
+    {
+        NodeView node = member.View;
+        if (!member.IsCordoned && !member.IsLeaving)
+        {
+            bool isBack = member is { HasOurCordon: true, IsAway: false };
+            return new(member, null, isBack ? MemberAction.Uncordon : MemberAction.None);
+        }
+
+        if (cluster.Leader is null)
+        {
+            return new(member, "the metadata has no leader");
+        }
+
+        if (cluster.Volumes.FirstOrDefault(volume => IsUsedOn(volume, member)) is { } used)
+        {
+            return new(member, $"volume {used.Name} is still attached to it");
+        }
+
+        // Otherwise it could get a volume's only replica after its drain has returned.
+        if (node.Standing == NodeStanding.Active && (member.NeedsGuard || member.IsLeaving))
+        {
+            return new(member, "it still takes new replicas", MemberAction.Cordon);
+        }
+
+        if (member.IsLeaving)
+        {
+            return HandOver(member);
+        }
+
+        MemberStep[] waits = [.. VolumesOn(member).Select(one => WaitFor(one, member)).OfType<MemberStep>()];
+        return waits.MaxBy(one => one.Action) ??
+            new(member, MajorityObstacle(member) ?? SnapshotObstacle(member) ?? TurnObstacle(member));
+    }
+
+    private bool IsUsedOn(VolumeView volume, Member member)
+    {
+        bool isAttached = volume.Sharing is { } both
+            ? both.Source.Node == member.Name || both.Destination.Node == member.Name
+            : volume.Attachment?.Node == member.Name;
+        return isAttached &&
+            (member.IsLeaving || (member.View.IsReachable && !staying.Contains(volume.Name)));
+    }
+
+    private IEnumerable<VolumeView> VolumesOn(Member member) => cluster.Volumes.Where(volume =>
+        volume.Standing != VolumeStanding.Deleting && volume.Replicas.Any(one => one.Node == member.Name));
+
+    private MemberStep HandOver(Member member)
+    {
+        if (VolumesOn(member).ToArray() is [var first, ..] volumes)
+        {
+            return volumes.Any(HasSpareNode)
+                ? WithJob(member, JobRecord.NodeDrainTitle + member.Name, MemberAction.Drain)
+                : new(member, $"no other node can take its replica of volume {first.Name}; add a node");
+        }
+
+        if (member.View.IsVoter && !members.Any(one => !one.View.IsVoter && !one.IsAway && !one.IsLeaving))
+        {
+            return new(member, "no other node can take its vote; add a node");
+        }
+
+        return MajorityObstacle(member) is { } majority ? new(member, majority)
+            : new(member, "it is being removed from the storage cluster", MemberAction.Remove);
+    }
+
+    private MemberStep? WaitFor(VolumeView volume, Member member)
+    {
+        if (volume.IsChanging || volume.Replicas.Any(one => !one.IsWanted()))
+        {
+            return new(member, $"the replicas of volume {volume.Name} are being changed");
+        }
+
+        ReplicaView[] others = [.. volume.Replicas.Where(one => one.Node != member.Name)];
+        ReplicaView[] unfit =
+            [.. others.Where(one => !one.Decides || !one.IsSound() || _away.Contains(one.Node))];
+        if (others.Length - unfit.Length >= NeededBy(volume))
+        {
+            return null;
+        }
+
+        if (unfit.Length > 0)
+        {
+            return new(member, $"volume {volume.Name} would lose its quorum, because " +
+                Phrase.And(unfit.Select(one => WhyUnfit(one.Node))));
+        }
+
+        if (!HasSpareNode(volume))
+        {
+            return new(member,
+                $"volume {volume.Name} needs its replica here, and no other node can take that; add a node");
+        }
+
+        uint replica = volume.Replicas.First(one => one.Node == member.Name).Id;
+        string title = $"replacement of replica {replica} of volume {volume.Name}";
+        return WithJob(member, title, MemberAction.MoveReplica) with { Replica = (volume.Name, replica) };
+    }
+
+    private MemberStep WithJob(Member member, string title, MemberAction begin) =>
+        cluster.Jobs.Where(job => job.Title == title).MaxBy(job => job.BeganAt) switch
+        {
+            { Stage: JobStage.Running } job => new(member, $"the {title} runs; see 'qublk job {job.Id}'"),
+            { Stage: JobStage.Failed } job when now - job.BeganAt < s_jobRetry =>
+                new(member, $"the {title} has failed, and will be repeated: {job.Step}"),
+            _ => new(member, $"the {title} begins", begin),
+        };
+
+    private bool HasSpareNode(VolumeView volume) => members.Any(one =>
+        one is { IsAway: false, View: { Standing: NodeStanding.Active, IsWitness: false } } &&
+        one.View.AllDisks().Count > 0 && volume.Replicas.All(had => had.Node != one.Name || !had.IsWanted()));
+
+    private string? MajorityObstacle(Member member)
+    {
+        string[] others =
+            [.. from one in members where one.View.IsVoter && one.Name != member.Name select one.Name];
+        string[] away = Array.FindAll(others, _away.Contains);
+        if (!member.View.IsVoter || others.Length - away.Length > VoterPlan.Three / 2)
+        {
+            return null;
+        }
+
+        return "the metadata would lose its majority, because " +
+            (away.Length > 0 ? Phrase.And(away.Select(WhyUnfit)) : "it has fewer than three voters");
+    }
+
+    // Of any volume, because a replica that has just left this node hands its snapshots over afterwards.
+    private string? SnapshotObstacle(Member member) =>
+        member is { NeedsGuard: true, View.IsReachable: true } &&
+        cluster.Volumes.FirstOrDefault(one => one.Snapshots?.AtRisk > 0) is { } volume
+            ? $"a snapshot of volume {volume.Name} has too few copies; see 'qublk snapshot list'" : null;
+
+    // It still counts as away in this round, because its eviction may be under way.
+    private string? TurnObstacle(Member member) =>
+        member.Guard == GuardState.Yielding && member.SinceTurn > s_turn &&
+        members.Any(one => one is { IsCordoned: true, Guard: GuardState.Holding })
+            ? "the cordoned nodes take turns" : null;
+
+    private string WhyUnfit(string node) => members.FirstOrDefault(one => one.Name == node) switch
+    {
+        null or { IsDeleted: true } => $"node {node} is deleted",
+        { View.IsReachable: false } => $"node {node} does not answer",
+        { View.MaintenanceSince: not null } => $"node {node} is in maintenance",
+        _ when _away.Contains(node) => $"node {node} may be switched off until it is uncordoned",
+        _ => $"its replica on node {node} is not in sync",
+    };
+}

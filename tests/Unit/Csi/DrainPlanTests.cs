@@ -1,0 +1,170 @@
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Csi.Kubernetes;
+using Ublk.Csi.Membership;
+using Ublk.Replication.Runtime;
+using Xunit;
+
+namespace Ublk.Tests.Unit.Csi;
+
+/// <summary>Of the nodes a to d, the first three vote and have the replicas of volume v.</summary>
+public sealed class DrainPlanTests
+{
+    private const string Goes = "goes";
+
+    private readonly Dictionary<char, Member> _members = "abcd".ToDictionary(name => name, name => new Member(
+        FailoverPlanTests.NodeOf($"{name}", isReachable: true) with { Id = name, IsVoter = name != 'd' },
+        new KubeNode(new($"{name}"), null, null)) { Guard = GuardState.Holding });
+
+    private readonly HashSet<string> _staying = [];
+    private readonly List<JobView> _jobs = [];
+    private VolumeView _volume = VolumeOn("abc", quorum: 2);
+    private string? _leader = "a";
+
+    [Fact]
+    public void ANodeGoesOnceItServesNothingAndTakesNoReplicas()
+    {
+        Assert.Equal("", Plan('a'));
+        _volume = _volume with { Attachment = new() { Node = "a", Epoch = 1, Stage = null } };
+        Cordon('a', NodeStanding.Active);
+        Assert.Equal("volume v is still attached to it", Plan('a'));
+        _ = _staying.Add("v");
+        Assert.Equal("Cordon", Plan('a'));
+        Cordon('a');
+        Assert.Equal(Goes, Plan('a'));
+        _leader = null;
+        Assert.Equal("the metadata has no leader", Plan('a'));
+    }
+
+    [Theory]
+    [InlineData((int)GuardState.Holding)]
+    [InlineData((int)GuardState.Yielding)]
+    [InlineData((int)GuardState.None)]
+    [InlineData((int)GuardState.Late)]
+    public void ASecondDrainWaits(int first)
+    {
+        Cordon('a');
+        Cordon('b');
+        _members['a'] = _members['a'] with { Guard = (GuardState)first };
+        Assert.EndsWith("quorum, because node a may be switched off until it is uncordoned", Plan('b'));
+        _volume = VolumeOn("d", quorum: 1);
+        Assert.StartsWith("the metadata would lose its majority, because node a", Plan('b'));
+    }
+
+    [Fact]
+    public void ANodeThatIsOnlyCordonedGivesUpItsTurn()
+    {
+        Cordon('a');
+        Cordon('b');
+        _members['a'] = _members['a'] with { Guard = GuardState.Yielding, SinceTurn = TimeSpan.Zero };
+        Assert.Equal("a", Going());
+        _members['a'] = _members['a'] with { SinceTurn = TimeSpan.FromSeconds(31) };
+        Assert.Equal("", Going());
+        _members['a'] = _members['a'] with { Guard = GuardState.Holding };
+        Assert.Equal("b", Going());
+    }
+
+    [Fact]
+    public void ADrainWaitsForResyncsChangesAndSnapshots()
+    {
+        Cordon('a');
+        VolumeView well = _volume;
+        ReplicaView last = well.Replicas[2];
+        foreach (ReplicaView unfit in (ReplicaView[])
+            [last with { Stage = ReplicaStage.Resyncing }, last with { Damage = "a bad block" }])
+        {
+            _volume = well with { Replicas = [.. well.Replicas.Take(2), unfit] };
+            Assert.EndsWith("its replica on node c is not in sync", Plan('a'));
+        }
+
+        _volume = well with { Replicas = [.. well.Replicas, last with { Node = "d", Decides = false }] };
+        Assert.EndsWith("are being changed", Plan('a'));
+        _volume = well with { Snapshots = new(1, AtRisk: 1, 0, default, 0) };
+        Assert.StartsWith("a snapshot of volume v has too few copies", Plan('a'));
+    }
+
+    [Theory]
+    [InlineData("a", 1, false, "MoveReplica")]
+    [InlineData("a", 1, true, "MoveReplica")]
+    [InlineData("ab", 2, false, "MoveReplica")]
+    [InlineData("ab", 2, true, Goes)]
+    [InlineData("abc", 1, false, "MoveReplica")]
+    [InlineData("abcd", 4, false, "add a node")]
+    public void AReplicaThatCannotBeSparedMovesFirst(string nodes, int quorum, bool degrades, string expected)
+    {
+        Cordon('a');
+        _volume = VolumeOn(nodes, quorum) with { Degrade = degrades ? DegradePolicy.Auto : null };
+        Assert.EndsWith(expected, Plan('a'));
+    }
+
+    [Fact]
+    public void ANodeThatLeavesHandsOverItsReplicasAndThenItsVote()
+    {
+        Cordon('a');
+        _members['a'] = _members['a'] with { IsLeaving = true };
+        Assert.Equal("Drain", Plan('a'));
+        _jobs.Add(new()
+        {
+            Id = 1, Title = "drain of node a", Stage = JobStage.Failed, Step = "no space", ExitCode = 1,
+            Version = 1, BeganAt = DateTimeOffset.UnixEpoch,
+        });
+        Assert.EndsWith("will be repeated: no space", Plan('a'));
+        _jobs[0] = _jobs[0] with { BeganAt = DateTimeOffset.UnixEpoch.AddMinutes(-1) };
+        Assert.Equal("Drain", Plan('a'));
+
+        _volume = VolumeOn("c", quorum: 1);
+        Assert.Equal("Remove", Plan('a'));
+        Cordon('b');
+        Assert.Equal("", Going());
+        _ = _members.Remove('d');
+        Assert.StartsWith("no other node can take its vote", Plan('a'));
+    }
+
+    [Fact]
+    public void ADeletedNodeWhoseDaemonAnswersStaysButIsNotCountedOn()
+    {
+        _members['a'] = _members['a'] with { Host = null, IsDeleted = true };
+        Cordon('b');
+        Assert.Equal("", Plan('a'));
+        Assert.EndsWith("node a is deleted", Plan('b'));
+    }
+
+    [Fact]
+    public void AnOperatorsCordonIsNotUndone()
+    {
+        Cordon('a');
+        _members['a'] = _members['a'] with { Host = new(new("a"), null, null) };
+        Assert.Equal("", Plan('a'));
+        _members['a'] = _members['a'] with { HasOurCordon = true };
+        Assert.Equal("Uncordon", Plan('a'));
+    }
+
+    private static VolumeView VolumeOn(string nodes, int quorum) => Admin.Samples.Volume() with
+    {
+        Name = "v", Attachment = null, Sharing = null, WriteQuorum = quorum, IsChanging = false,
+        Replicas = [.. nodes.Select(node => new ReplicaView
+        {
+            Id = node, Node = $"{node}", Decides = true, Stage = ReplicaStage.Open, MissingRegions = 0,
+        })],
+    };
+
+    private void Cordon(char name, NodeStanding standing = NodeStanding.Cordoned) =>
+        _members[name] = _members[name] with
+        {
+            View = _members[name].View with { Standing = standing },
+            Host = new(new($"{name}"), new(null, Unschedulable: true), null),
+        };
+
+    private List<MemberStep> Steps() => new DrainPlan(
+        FailoverPlanTests.ClusterOf([]) with { Leader = _leader, Volumes = [_volume], Jobs = _jobs },
+        [.. _members.Values], _staying, DateTimeOffset.UnixEpoch).Steps();
+
+    private string Going() => string.Concat(from step in Steps() where step.MayGo select step.Member.Name);
+
+    private string Plan(char name) => Steps().Single(step => step.Member.View.Id == name) switch
+    {
+        { MayGo: true } => Goes,
+        { Action: MemberAction.None } step => step.Obstacle ?? "",
+        var step => $"{step.Action}",
+    };
+}

@@ -1,0 +1,62 @@
+using System.Text;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Csi.Daemons;
+using Ublk.Csi.Kubernetes;
+using Ublk.Csi.Membership;
+using Xunit;
+
+namespace Ublk.Tests.Unit.Csi;
+
+public sealed class MembershipTests
+{
+    [Theory]
+    [InlineData("gpu", "yes", "NoSchedule", true)]
+    [InlineData("gpu", "no", "NoSchedule", false)]
+    [InlineData("gpu", "yes", "NoExecute", false)]
+    [InlineData("spot", "any", "NoExecute", true)]
+    [InlineData("other", null, "PreferNoSchedule", true)]
+    [InlineData("node.kubernetes.io/unschedulable", null, "NoSchedule", true)]
+    [InlineData("node-role.kubernetes.io/control-plane", null, "NoSchedule", false)]
+    public void ATaintKeepsTheDaemonFromANewNode(string key, string? value, string effect, bool isAdmitted)
+    {
+        var selection =
+            new NodeSelection([], [new("gpu", null, "yes", "NoSchedule"), new("spot", "Exists", null, null)]);
+        Assert.Equal(isAdmitted, selection.Admits(new(new("a"), new([new(key, effect, value)]), null)));
+    }
+
+    [Theory]
+    [InlineData("ours", "11 b c", null, true)]
+    [InlineData("ours", "11 a b c", null, false)]
+    [InlineData("ours", "9 b c", null, false)]
+    [InlineData("ours", "11 b c", "b", false)]
+    [InlineData("ours", "", null, false)]
+    [InlineData("other", "11 b c", null, false)]
+    public void OnlyANewerListOfItsOwnClusterShowsANodeItsRemoval(
+        string cluster, string members, string? leader, bool isRemoved)
+    {
+        ClusterView own = FailoverPlanTests.ClusterOf([FailoverPlanTests.NodeOf("a", isReachable: true)]) with
+        {
+            Cluster = "ours", Node = "a", Revision = 10, Leader = leader,
+        };
+        var secret = new Secret(new("secret"), new(StringComparer.Ordinal)
+        {
+            ["cluster"] = Encoding.UTF8.GetBytes(cluster), ["members"] = Encoding.UTF8.GetBytes(members),
+        });
+        Assert.Equal(isRemoved, ClusterFormation.IsRemoved(own, secret));
+    }
+
+    [Theory]
+    [InlineData(100, 170)]
+    [InlineData(10, 0)]
+    public void TheSpaceThatIsKeptFreeIsNotOffered(long freeBytes, long leftBytes)
+    {
+        NodeView node = FailoverPlanTests.NodeOf("a", isReachable: true) with
+        {
+            Disks = [new() { Node = "a", Name = "data", FreeBytes = freeBytes, KeptFreeBytes = 15 }],
+        };
+        NodeCapacity disk = Assert.Single(node.Rooms());
+        Assert.Equal(leftBytes, disk.LeftBytes(overcommit: 2));
+        Assert.Contains("'keep-free'", disk.ProblemOf(leftBytes + 1, overcommit: 2));
+    }
+}
