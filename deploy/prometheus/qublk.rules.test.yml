@@ -252,3 +252,25 @@ tests:
           - {labels: '{alertname="QublkNoSpareReplica", code="cannot-degrade"}', value: 1}
           - {labels: '{alertname="QublkNoSpareReplica", code="one-complete-replica"}', value: 1}
           - {labels: '{alertname="QublkVolumeDegraded", code="replica-excluded"}', value: 1}
+
+  - name: an alert names the claim of its volume, also after that has changed
+    interval: 1m
+    input_series:
+      - series: >-
+          qublk_volume_finding{job="qublk", namespace="qublk", volume="pvc-1", code="backup-overdue",
+          severity="warning"}
+        values: 1x9
+      - series: >-
+          qublk_volume_label{job="qublk", namespace="qublk", volume="pvc-1", key="qublk.csi/namespace",
+          value="shop"}
+        values: 1x9
+      - series: 'qublk_volume_label{job="qublk", volume="pvc-1", key="qublk.csi/claim", value="old"}'
+        values: 1x2 stale
+      - series: 'qublk_volume_label{job="qublk", volume="pvc-1", key="qublk.csi/claim", value="db"}'
+        values: _x3 1x6
+    promql_expr_test:
+      - expr: count by (alertname, namespace, persistentvolumeclaim) (ALERTS)
+        eval_time: 8m
+        exp_samples:
+          - labels: '{alertname="QublkBackupOverdue", namespace="shop", persistentvolumeclaim="db"}'
+            value: 1

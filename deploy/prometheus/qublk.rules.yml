@@ -15,12 +15,29 @@ groups:
 
       # That view without its instance. Until a new leader is scraped, the last minute stands in for it, so
       # a change of leader neither ends an alert nor delays one. Drills harm their own volume on purpose.
-      - record: job:qublk_volume_finding:max
+      - record: job:qublk_volume_finding:seen
         expr: |
           max by (job, volume, code, severity) (
             qublk_volume_finding{volume!="qublk-drill"} and on (job, instance) instance:qublk_view:top
             or last_over_time(qublk_volume_finding{volume!="qublk-drill"}[1m])
               unless on (job) instance:qublk_view:top)
+
+      # A volume's claim in Kubernetes. topk leaves one while the claim changes, as two would break a join.
+      - record: job:qublk_volume_claim:info
+        expr: |
+          topk by (job, volume) (1, max by (job, volume, namespace) (label_replace(
+            last_over_time(qublk_volume_label{key="qublk.csi/namespace"}[2m]),
+            "namespace", "$1", "value", "(.+)")))
+          * on (job, volume) group_left (persistentvolumeclaim)
+          topk by (job, volume) (1, label_replace(
+            last_over_time(qublk_volume_label{key="qublk.csi/claim"}[2m]),
+            "persistentvolumeclaim", "$1", "value", "(.+)"))
+
+      - record: job:qublk_volume_finding:max
+        expr: |
+          job:qublk_volume_finding:seen
+            * on (job, volume) group_left (namespace, persistentvolumeclaim) job:qublk_volume_claim:info
+          or on (job, volume) job:qublk_volume_finding:seen
 
       - record: job:qublk_volume_spare_replicas:min
         expr: |
@@ -213,8 +230,12 @@ groups:
       # A detached volume cannot be scrubbed, and a single replica has nothing to be compared with.
       - alert: QublkScrubOverdue
         expr: |
-          time() - max by (job, volume) (qublk_scrub_last_success_timestamp_seconds{volume!="qublk-drill"})
-            > 35 * 86400
+          time() - (
+            max by (job, volume) (qublk_scrub_last_success_timestamp_seconds)
+              * on (job, volume) group_left (namespace, persistentvolumeclaim) job:qublk_volume_claim:info
+            or on (job, volume)
+              max by (job, volume) (qublk_scrub_last_success_timestamp_seconds{volume!="qublk-drill"})
+          ) > 35 * 86400
           unless on (job, volume) job:qublk_volume_finding:max{code=~"detached.*|single-replica"}
         for: 1d
         labels:

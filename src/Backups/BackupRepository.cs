@@ -16,8 +16,8 @@ internal sealed partial class BackupRepository : IDisposable
     public const int InFlight = 8;
 
     public const string Chunks = "chunks/";
+    public const string Backups = "backups/";
 
-    private const string Backups = "backups/";
     private const string Damaged = "damaged/";
     private const string Protected = "protected/";
 

@@ -49,6 +49,9 @@ internal sealed record Manifest(
     /// </summary>
     public IReadOnlyList<string> Settings { get; init; } = [];
 
+    /// <summary>The volume's labels.</summary>
+    public IReadOnlyDictionary<string, string> Labels => LabelsIn(Settings.Select(one => $"setting {one}"));
+
     /// <summary>The bytes of all chunks that are not holes.</summary>
     public long DataBytes => Chunks.Sum(chunk => (long)LengthOf(chunk.Number));
 
@@ -60,6 +63,21 @@ internal sealed record Manifest(
     public static VolumeId? VolumeIn(ReadOnlySpan<byte> head) =>
         Encoding.UTF8.GetString(head[..Math.Min(head.Length, HeadBytes)]).Split("\nmark ") is [_, var rest] &&
         ChangeMark.TryParse(rest.Split('\n')[0], out ChangeMark mark) ? mark.Volume : null;
+
+    /// <summary>The labels that some lines of a file name. Nothing is checked.</summary>
+    public static Dictionary<string, string> LabelsIn(IEnumerable<string> lines)
+    {
+        Dictionary<string, string> labels = new(StringComparer.Ordinal);
+        foreach (string line in lines)
+        {
+            if (line.Split(' ') is ["setting", "label", var key, var value])
+            {
+                labels[key] = value;
+            }
+        }
+
+        return labels;
+    }
 
     /// <summary>Reads a manifest.</summary>
     /// <exception cref="DamageException">Says what is wrong with it.</exception>

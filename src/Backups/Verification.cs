@@ -13,6 +13,9 @@ internal sealed record BackupState
     /// <summary>The ID that 'volume show' gives; it tells volumes of one name apart.</summary>
     public string? VolumeId { get; init; }
 
+    /// <summary>The volume's claim in Kubernetes, as NAMESPACE/NAME; null for none.</summary>
+    public string? Claim { get; init; }
+
     /// <summary>Whether the checks that were made found nothing.</summary>
     public bool IsWhole => Problem is null;
 
@@ -41,6 +44,7 @@ internal sealed record BackupState
         TakenAt = BackupNames.TimeOf(name), VolumeId = manifest?.Mark.Volume.ToString(),
         Snapshot = manifest?.Source.Snapshot, Consistency = manifest?.Source.Consistency,
         SizeBytes = manifest?.SizeBytes, DataBytes = manifest?.DataBytes, Mark = manifest?.Mark.ToString(),
+        Claim = ClaimLabels.ClaimOf(manifest?.Labels),
     };
 }
 

@@ -228,7 +228,8 @@ internal static class AdminTables
                 Missing(volume.Replicas), volume.NextLoss?.Replace('-', ' ') ?? None,
                 volume.WriteQuorum.ToString(), ValueWords.Of(volume.Failover),
                 AttachedTo(volume),
-            }));
+            }),
+            "CLAIM", [.. volumes.Select(volume => ClaimLabels.ClaimOf(volume.Labels))]);
         foreach (VolumeView volume in volumes.Where(volume => Filling(volume) is not null))
         {
             output.Say($"volume {volume.Name} is {Filling(volume)}");

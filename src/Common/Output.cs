@@ -65,6 +65,18 @@ internal sealed class Output(bool isJson, TextWriter standard, TextWriter error)
         ConsoleOf(standard).Write(table);
     }
 
+    /// <summary>Prints a table with a last column that is left out if no row has a value for it.</summary>
+    public void Table(string[] columns, IEnumerable<string[]> rows, string last, string?[] values)
+    {
+        if (values.All(value => value is null))
+        {
+            Table(columns, rows);
+            return;
+        }
+
+        Table([.. columns, last], rows.Zip(values, string[] (row, value) => [.. row, value ?? "-"]));
+    }
+
     /// <summary>A remark that does not belong to the answer.</summary>
     public void Remark(string text) => error.WriteLine(text);
 

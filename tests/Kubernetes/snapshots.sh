@@ -24,15 +24,20 @@ END
     kubectl wait --for condition=Established crd --all >/dev/null
 }
 
-# snapshot NAME CLAIM
-snapshot() {
+# snapshot_ask NAME CLAIM CLASS
+snapshot_ask() {
     apply <<<"{apiVersion: snapshot.storage.k8s.io/v1, kind: VolumeSnapshot, metadata: {name: $1},
         spec: {source: {persistentVolumeClaimName: $2}}}"
     apply <<<"{apiVersion: snapshot.storage.k8s.io/v1, kind: VolumeSnapshotContent, metadata: {name: of-$1,
             finalizers: [snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection]},
-        spec: {driver: qublk.csi, deletionPolicy: Delete, sourceVolumeMode: Filesystem,
+        spec: {driver: qublk.csi, deletionPolicy: Delete, sourceVolumeMode: Filesystem, volumeSnapshotClassName: $3,
             source: {volumeHandle: $(volume_of "$2")},
             volumeSnapshotRef: {name: $1, namespace: default, uid: $(get "volumesnapshot/$1" .metadata.uid)}}}"
+}
+
+# snapshot NAME CLAIM
+snapshot() {
+    snapshot_ask "$1" "$2" qublk
     within 120 has "volumesnapshotcontent/of-$1" .status.readyToUse true
     kubectl patch volumesnapshot "$1" --subresource status --type merge \
         --patch "status: {readyToUse: true, boundVolumeSnapshotContentName: of-$1}" >/dev/null

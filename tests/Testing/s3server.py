@@ -1,4 +1,4 @@
-"""A real S3 server for tests: OpenStack Swift with its S3 API, in one process, on 127.0.0.1 only.
+"""A real S3 server for tests: OpenStack Swift with its S3 API, in one process, on 127.0.0.1 or $S3_ADDRESS.
 
 Usage: s3server.py DIRECTORY SECRET [CERTIFICATE KEY]
 Prints its port, and serves the bucket "backups" to the key "test:tester" until standard input ends.
@@ -42,8 +42,8 @@ settings = {
 }
 
 
-def serve(application, certificate=None, key=None):
-    listener = eventlet.listen(("127.0.0.1", 0))
+def serve(application, certificate=None, key=None, address="127.0.0.1"):
+    listener = eventlet.listen((address, 0))
     port = listener.getsockname()[1]
     if certificate:
         listener = eventlet.wrap_ssl(listener, certfile=certificate, keyfile=key, server_side=True)
@@ -75,6 +75,7 @@ made = swob.Request.blank("/v1/AUTH_test/backups", method="PUT").get_response(pr
 assert made.is_success, made.status
 front = listing_formats.filter_factory(settings)(
     s3api.filter_factory(settings)(tempauth.filter_factory(settings)(proxy)))
-print(serve(lambda request, reply: front({**request, "swift.cache": NoCache()}, reply), *tls), flush=True)
+print(serve(lambda request, reply: front({**request, "swift.cache": NoCache()}, reply), *tls,
+            address=os.environ.get("S3_ADDRESS", "127.0.0.1")), flush=True)
 eventlet.hubs.trampoline(sys.stdin, read=True)
 os._exit(0)

@@ -11,6 +11,10 @@ runDir: /run/qublk
 # The nodes that store replicas and attach volumes. By default, every node without a taint.
 nodeSelector: {}
 tolerations: []
+# Whether a drain waits until all volumes and the metadata can do without its node. That takes three nodes.
+drainGuard: true
+# Lets the kubelet give SELinux labels by a mount option, instead of changing each file.
+seLinuxMount: false
 
 daemon:
   # false uses the daemons that the hosts run already, and the cluster that they form.
@@ -23,16 +27,52 @@ daemon:
   domainLabel: topology.kubernetes.io/zone
   # Settings of 'qublk serve', such as {rebuild: 30m}.
   settings: {}
+  # A node belongs to the first group that selects it. For example:
+  #   - {nodeSelector: {pool: gpu}, useDataDir: false}
+  #   - {nodeSelector: {pool: storage}, disks: [{path: /mnt/nvme0, class: nvme}], settings: {loops: 8}}
+  groups: []
   # Set no limit on memory: the daemon must be able to write when memory is short.
   resources: {requests: {cpu: 100m, memory: 256Mi}}
+  priorityClassName: system-node-critical
+  podLabels: {}
+  podAnnotations: {}
+  podSecurityContext: {}
+  securityContext: {}
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
 
 node:
+  # How often each filesystem gives its unused space back, such as 1d or never. By default, weekly.
+  trimInterval: ""
   resources: {requests: {cpu: 10m, memory: 64Mi}}
+  priorityClassName: system-node-critical
+  podLabels: {}
+  podAnnotations: {}
+  podSecurityContext: {}
+  securityContext: {}
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
 
 controller:
   # At most as many as there are nodes.
   replicas: 3
   resources: {requests: {cpu: 10m, memory: 64Mi}}
+  priorityClassName: system-cluster-critical
+  podLabels: {}
+  podAnnotations: {}
+  podSecurityContext: {}
+  securityContext: {}
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+
+backup:
+  # It has the key repository, and as needed credentials, ca.pem, naming.key and restore.key.
+  secret: ""
+  # By name, such as {nightly: {at: "02:00", keepDaily: 7}}.
+  schedules: {}
 
 storageClass:
   enabled: true

@@ -120,7 +120,8 @@ internal sealed class BackupCheckCommands
                         one.Backup, Size(one.SizeBytes), Size(one.DataBytes), one.Consistency ?? "-",
                         one.Snapshot ?? "-",
                         (one.IsWhole ? good : "DAMAGED") + (one.IsProtected ? ", protected" : ""),
-                    }));
+                    }),
+                    "CLAIM", [.. states.Select(one => one.Claim)]);
                 TellOrigins(states, output);
                 foreach (BackupState damaged in states.Where(one => !one.IsWhole))
                 {

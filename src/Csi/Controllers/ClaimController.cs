@@ -7,12 +7,11 @@ using Ublk.Csi.Provisioning;
 namespace Ublk.Csi.Controllers;
 
 /// <summary>Gives claims their volumes, and deletes the volumes that claims have released.</summary>
-internal sealed class ClaimController(ControllerContext context, VolumeProvisioner volumes)
+internal sealed class ClaimController(
+    ControllerContext context, VolumeProvisioner volumes, ClaimRestorer restorer)
 {
     // Set before the volume is made, and removed when a PersistentVolume owns it. So no volume is forgotten.
     private const string ClaimFinalizer = $"{DriverNames.Driver}/provisioning";
-
-    private const string SelectedNode = "volume.kubernetes.io/selected-node";
 
     private readonly KubeClient _api = context.Api;
 
@@ -53,7 +52,7 @@ internal sealed class ClaimController(ControllerContext context, VolumeProvision
         claim is { IsDeleted: false, Spec.VolumeName: null or "" } &&
         claim.Annotation("volume.kubernetes.io/storage-provisioner") == DriverNames.Driver &&
         claim.Spec.DataSourceRef is null or { Kind: "PersistentVolumeClaim", ApiGroup: null or "" } or
-            { Kind: "VolumeSnapshot", ApiGroup: KubeKind.SnapshotGroup };
+            { Kind: "VolumeSnapshot", ApiGroup: KubeKind.SnapshotGroup } or { ApiGroup: DriverNames.Driver };
 
     private async Task ProvisionAsync(Claim known, CancellationToken ended)
     {
@@ -82,14 +81,25 @@ internal sealed class ClaimController(ControllerContext context, VolumeProvision
 
     private async Task CreateAsync(Claim claim, CancellationToken ended)
     {
-        StorageClass kind = context.Classes.GetValueOrDefault(claim.Spec.StorageClassName ?? "") ??
-            throw CsiErrors.Invalid($"there is no StorageClass {claim.Spec.StorageClassName} of this driver");
+        string name = ClaimTranslation.ClassOf(claim);
+        StorageClass kind = context.Classes.GetValueOrDefault(name) ??
+            throw CsiErrors.Invalid($"there is no StorageClass {name} of this driver");
+        Reference? source = claim.Spec.DataSourceRef;
+        if (source?.Namespace is { } space && space != claim.Metadata.Namespace)
+        {
+            throw CsiErrors.Invalid("the source of a claim must be in its namespace");
+        }
+
+        bool isRestore = source?.ApiGroup == DriverNames.Driver;
         var translation = new ClaimTranslation(claim, kind);
         CreateVolumeRequest request = translation.ToRequest(
-            context.State.Nodes.GetValueOrDefault(claim.Annotation(SelectedNode) ?? "")?.StorageName,
-            claim.Spec.DataSourceRef is { } source ? await SourceAsync(claim, source, ended) : null);
+            translation.PreferredAmong(context.State.Nodes),
+            source is null || isRestore ? null : await SourceAsync(claim, source, ended));
         _ = await _api.SetFinalizerAsync(KubeKind.Claims, claim, ClaimFinalizer, isSet: true, ended);
-        Volume volume = (await volumes.CreateAsync(request, ended)).Volume;
+        CreateVolumeResponse made = isRestore
+            ? await volumes.CreateAsync(request, wanted => restorer.RestoreAsync(claim, wanted, ended), ended)
+            : await volumes.CreateAsync(request, ended);
+        Volume volume = made.Volume;
         await _api.CreateAsync(KubeKind.Volumes, null, translation.ToPersistentVolume(volume), ended);
         await context.Events.TellAsync(KubeKind.Claims, claim, "ProvisioningSucceeded",
             $"volume {volume.VolumeId} has {Sizes.Format(volume.CapacityBytes)}", ended, isWarning: false);
@@ -98,9 +108,7 @@ internal sealed class ClaimController(ControllerContext context, VolumeProvision
     private async Task<VolumeContentSource> SourceAsync(
         Claim claim, Reference source, CancellationToken ended)
     {
-        string key = (source.Namespace ?? claim.Metadata.Namespace) == claim.Metadata.Namespace
-            ? KubeObject.KeyOf(claim.Metadata.Namespace, source.Name!)
-            : throw CsiErrors.Invalid("the source of a claim must be in its namespace");
+        string key = KubeObject.KeyOf(claim.Metadata.Namespace, source.Name!);
         if (source.Kind == KubeKind.Claims.Kind)
         {
             KubeState state = context.State;

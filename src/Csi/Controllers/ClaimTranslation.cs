@@ -26,6 +26,30 @@ internal sealed class ClaimTranslation(Claim claim, StorageClass kind)
 
     public static string VolumeNameOf(Claim claim) => $"pvc-{claim.Metadata.Uid}";
 
+    /// <summary>As in Kubernetes, the old annotation counts before the field.</summary>
+    public static string ClassOf(Claim claim) =>
+        claim.Annotation("volume.beta.kubernetes.io/storage-class") ?? claim.Spec.StorageClassName ?? "";
+
+    /// <summary>The node that should get a replica, by its name in the cluster; null for any.</summary>
+    public string? PreferredAmong(IReadOnlyDictionary<string, KubeNode> nodes)
+    {
+        if (claim.Annotation("volume.kubernetes.io/selected-node") is { } selected)
+        {
+            return nodes.GetValueOrDefault(selected)?.StorageName;
+        }
+
+        if (kind.AllowedTopologies is not [_, ..] terms)
+        {
+            return null;
+        }
+
+        // The digest spreads the claims over these nodes.
+        return nodes.Values.Where(node => terms.Any(term => term.Matches(node)))
+            .Select(node => node.StorageName).OfType<string>()
+            .MinBy(name => DriverNames.DigestOf(claim.Metadata.Uid + name), StringComparer.Ordinal) ??
+            throw CsiErrors.Invalid($"no node of the driver is in the allowedTopologies of {kind.Name}");
+    }
+
     /// <param name="node">
     /// The node of its first pod, by its name in the cluster; null if that is unknown.
     /// </param>
@@ -36,7 +60,12 @@ internal sealed class ClaimTranslation(Claim claim, StorageClass kind)
         _ = SecretReference();
         return problem is not null ? throw CsiErrors.Invalid(problem) : new CreateVolumeRequest
         {
-            Name = VolumeNameOf(claim), Parameters = { parameters }, VolumeContentSource = source,
+            Name = VolumeNameOf(claim), VolumeContentSource = source,
+            Parameters =
+            {
+                parameters, { VolumeClass.ClaimName, claim.Name },
+                { VolumeClass.ClaimNamespace, claim.Metadata.Namespace },
+            },
             CapacityRange = new()
             {
                 RequiredBytes = Quantity.Bytes(claim.Spec.Resources.Requests),
@@ -66,6 +95,12 @@ internal sealed class ClaimTranslation(Claim claim, StorageClass kind)
             return $"the class has the unknown parameter {unknown}";
         }
 
+        if (parameters.ContainsKey(SecretName) && !parameters.ContainsKey(VolumeClass.Encryption))
+        {
+            return "the class names a Secret, but would not encrypt; give it the parameter " +
+                $"{VolumeClass.Encryption}, with {DriverNames.Luks} or none";
+        }
+
         return null;
     }
 
@@ -89,12 +124,23 @@ internal sealed class ClaimTranslation(Claim claim, StorageClass kind)
                 ["driver"] = DriverNames.Driver, ["volumeHandle"] = volume.VolumeId, ["fsType"] = Filesystem,
                 ["nodeStageSecretRef"] = SecretReference(), ["nodePublishSecretRef"] = SecretReference(),
             },
-            ["nodeAffinity"] = JsonNode.Parse($$"""
-                {"required": {"nodeSelectorTerms": [{"matchExpressions": [
-                    {"key": "{{DriverNames.AttachableKey}}", "operator": "In", "values": ["true"]}]}]} }
-                """),
+            ["nodeAffinity"] = KubeClient.At(["required", "nodeSelectorTerms"], NodeSelectorTerms()),
         },
     };
+
+    private JsonArray NodeSelectorTerms()
+    {
+        TopologyTerm[] terms = kind.AllowedTopologies is [_, ..] given ? given : [new([])];
+        return [.. terms.Select(term => TermOf(term.MatchLabelExpressions))];
+
+        static JsonNode TermOf(TopologyLabel[] labels) => KubeClient.At(["matchExpressions"], new JsonArray(
+        [
+            .. labels.Prepend(new(DriverNames.AttachableKey, ["true"])).Select(label => new JsonObject
+            {
+                ["key"] = label.Key, ["operator"] = "In", ["values"] = KubeClient.Array(label.Values),
+            }),
+        ]));
+    }
 
     private VolumeCapability CapabilityOf(string accessMode)
     {

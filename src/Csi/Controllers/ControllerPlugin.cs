@@ -4,6 +4,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Csi.Kubernetes;
+using Ublk.Csi.Membership;
 using Ublk.Csi.Provisioning;
 
 namespace Ublk.Csi.Controllers;
@@ -14,6 +15,8 @@ namespace Ublk.Csi.Controllers;
 /// <param name="HasSidecars">Whether the standard sidecars provision, grow and take snapshots.</param>
 internal sealed record ControllerPlugin(string? Endpoint, string? Release, bool HasSidecars)
 {
+    public required ChartBackups Backups { get; init; }
+
     public async Task RunAsync(
         AdminClient daemon, CreateOptionsReader options, ILoggerFactory logs, TimeProvider time,
         CancellationToken ending)
@@ -36,23 +39,34 @@ internal sealed record ControllerPlugin(string? Endpoint, string? Release, bool 
     {
         Task[] watches = context.Watch(ending);
         await await Task.WhenAny([context.Listed, .. watches]);
-        var claims = new ClaimController(context, volumes);
+        var claims = new ClaimController(context, volumes, new ClaimRestorer(context, Backups.Repository));
+        var labels = new ClaimLabeler(context);
+        var schedules = new ScheduleController(context, Release!, Backups);
         var resizes = new ResizeController(context, volumes);
         var contents = new SnapshotController(context, snapshots);
         var status = new StatusReporter(context, volumes);
         var upgrade = new UpgradeController(context, Release!);
+        var members = new MemberController(context, Release!);
+        var failover = new FailoverLoop(context);
         var election = new LeaderElection(
             context.Api, $"{Release}-controller", Environment.MachineName, context.Log, context.Time);
         await await Task.WhenAny(
         [
-            .. watches, new FailoverLoop(context).RunAsync(ending),
-            election.RunAsync(
-                leading => new WorkLoop(context, List).RunAsync(leading), RequireLeaderAsync, ending),
+            .. watches, failover.RunAsync(ending),
+            new WorkLoop(context, _ => [status.WhileNobodyLeads(election)]).RunAsync(ending),
+            new SelectionLoop(context, Release!).RunAsync(ending),
+            election.RunAsync(LeadAsync, RequireLeaderAsync, ending),
         ]);
+
+        Task LeadAsync(CancellationToken leading)
+        {
+            failover.Leading = leading;
+            return new WorkLoop(context, List).RunAsync(leading);
+        }
 
         IEnumerable<WorkItem> List(KubeState state) =>
         [
-            upgrade.Item, .. status.List(),
+            members.Item, upgrade.Item, .. status.List(), labels.Item, schedules.Item,
             .. HasSidecars ? [] : claims.List(state).Concat(resizes.List(state)).Concat(contents.List()),
         ];
 

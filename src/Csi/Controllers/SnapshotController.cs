@@ -3,7 +3,6 @@ using Grpc.Core;
 using Ublk.Csi.Kubernetes;
 using Ublk.Csi.Protocol;
 using Ublk.Csi.Provisioning;
-using static Ublk.Csi.Kubernetes.KubeClient;
 
 namespace Ublk.Csi.Controllers;
 
@@ -65,6 +64,13 @@ internal sealed class SnapshotController(ControllerContext context, SnapshotProv
             }
 
             var request = new CreateSnapshotRequest { SourceVolumeId = volume, Name = NameOf(content) };
+            if (content.Spec.VolumeSnapshotClassName is { } name)
+            {
+                SnapshotClass kind = await _api.GetAsync(KubeKind.SnapshotClasses, name, ended) ??
+                    throw CsiErrors.Invalid($"there is no VolumeSnapshotClass {name}");
+                request.Parameters.Add(kind.Parameters ?? []);
+            }
+
             return (await snapshots.CreateAsync(request, ended)).Snapshot;
         }
         catch (Exception failure) when (CsiErrors.StatusOf(failure) is { } status)
@@ -145,8 +151,13 @@ internal sealed class SnapshotController(ControllerContext context, SnapshotProv
             ["readyToUse"] = snapshot.ReadyToUse, ["error"] = null,
         }, ended);
 
-    private Task<SnapshotContent> FailAsync(SnapshotContent content, string why, CancellationToken ended) =>
-        SetStatusAsync(content, new() { ["readyToUse"] = false, ["error"] = At(["message"], why) }, ended);
+    // The snapshot-controller passes an error on only if its time differs from that of the last one.
+    private Task<SnapshotContent> FailAsync(SnapshotContent content, string why, CancellationToken ended)
+    {
+        string now = $"{context.Time.GetUtcNow().UtcDateTime:s}Z";
+        var error = new JsonObject { ["message"] = why, ["time"] = now };
+        return SetStatusAsync(content, new() { ["readyToUse"] = false, ["error"] = error }, ended);
+    }
 
     private Task<SnapshotContent> SetStatusAsync(
         SnapshotContent content, JsonObject status, CancellationToken ended) =>

@@ -29,6 +29,17 @@ internal sealed class StatusReporter(ControllerContext context, VolumeProvisione
         new WorkItem("the check of volumes", CheckAsync) { Rest = s_period },
     ];
 
+    /// <summary>
+    /// The check for each controller. None leads while the metadata has no leader, when users need it most.
+    /// </summary>
+    public WorkItem WhileNobodyLeads(LeaderElection election) => new("the check of volumes", async ended =>
+    {
+        if (election.IsVacant)
+        {
+            await CheckAsync(ended);
+        }
+    }) { Rest = s_period };
+
     private async Task PublishAsync(StorageClass kind, CancellationToken ended)
     {
         GetCapacityResponse? room;
@@ -78,6 +89,11 @@ internal sealed class StatusReporter(ControllerContext context, VolumeProvisione
                 (_troubles.GetValueOrDefault(name) || before.GetValueOrDefault(name)))
             {
                 VolumeCondition condition = await context.Daemon.ConditionAsync(view, ended);
+                if (condition.Abnormal)
+                {
+                    condition.Message = $"The volume's health is {view.Health}. {condition.Message}";
+                }
+
                 await TellAsync(KubeKind.Claims, claim, condition, ended);
                 foreach (Pod pod in state.Users[claim.Key])
                 {

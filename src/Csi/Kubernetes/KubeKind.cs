@@ -29,6 +29,15 @@ internal abstract record KubeKind(string ApiVersion, string Kind, string Plural)
     public static KubeKind<PlainObject> DaemonSets { get; } =
         new("apps/v1", "DaemonSet", "daemonsets", KubeJson.Default.PlainObject);
 
+    public static KubeKind<PlainObject> Deployments { get; } =
+        new("apps/v1", "Deployment", "deployments", KubeJson.Default.PlainObject);
+
+    public static KubeKind<PodTemplate> PodTemplates { get; } =
+        new("v1", "PodTemplate", "podtemplates", KubeJson.Default.PodTemplate);
+
+    public static KubeKind<PlainObject> Budgets { get; } =
+        new("policy/v1", "PodDisruptionBudget", "poddisruptionbudgets", KubeJson.Default.PlainObject);
+
     public static KubeKind<Lease> Leases { get; } =
         new("coordination.k8s.io/v1", "Lease", "leases", KubeJson.Default.Lease);
 
@@ -40,6 +49,9 @@ internal abstract record KubeKind(string ApiVersion, string Kind, string Plural)
 
     public static KubeKind<VolumeSnapshot> VolumeSnapshots { get; } =
         new(Snapshots, "VolumeSnapshot", "volumesnapshots", KubeJson.Default.VolumeSnapshot);
+
+    public static KubeKind<SnapshotClass> SnapshotClasses { get; } =
+        new(Snapshots, "VolumeSnapshotClass", "volumesnapshotclasses", KubeJson.Default.SnapshotClass);
 
     public static KubeKind<SnapshotContent> Contents { get; } =
         new(Snapshots, "VolumeSnapshotContent", "volumesnapshotcontents", KubeJson.Default.SnapshotContent);
@@ -78,10 +90,14 @@ internal sealed record KubeKind<T>(string ApiVersion, string Kind, string Plural
 [JsonSerializable(typeof(Claim))]
 [JsonSerializable(typeof(KubeNode))]
 [JsonSerializable(typeof(Lease))]
+[JsonSerializable(typeof(Daemons.NodeGroup[]))]
+[JsonSerializable(typeof(Membership.NodeSelection))]
 [JsonSerializable(typeof(PersistentVolume))]
 [JsonSerializable(typeof(PlainObject))]
 [JsonSerializable(typeof(Pod))]
+[JsonSerializable(typeof(PodTemplate))]
 [JsonSerializable(typeof(Secret))]
+[JsonSerializable(typeof(SnapshotClass))]
 [JsonSerializable(typeof(SnapshotContent))]
 [JsonSerializable(typeof(StorageClass))]
 [JsonSerializable(typeof(VolumeSnapshot))]

@@ -66,9 +66,10 @@ internal sealed record PersistentVolume(ObjectMeta Metadata, VolumeSpec Spec, Ph
 }
 
 internal sealed record VolumeSpec(
-    Resources Capacity, CsiSource? Csi, Reference? ClaimRef, string? PersistentVolumeReclaimPolicy);
+    Resources Capacity, CsiSource? Csi, Reference? ClaimRef, string? PersistentVolumeReclaimPolicy,
+    string? VolumeMode = null);
 
-internal sealed record CsiSource(string Driver, string VolumeHandle);
+internal sealed record CsiSource(string Driver, string VolumeHandle, string? FsType = null);
 
 internal sealed record PhaseStatus(string? Phase, Condition[]? Conditions)
 {
@@ -78,7 +79,19 @@ internal sealed record PhaseStatus(string? Phase, Condition[]? Conditions)
 
 internal sealed record StorageClass(
     ObjectMeta Metadata, string Provisioner, Dictionary<string, string>? Parameters, string? ReclaimPolicy,
-    string[]? MountOptions, string? VolumeBindingMode) : KubeObject(Metadata);
+    string[]? MountOptions, string? VolumeBindingMode, TopologyTerm[]? AllowedTopologies = null)
+    : KubeObject(Metadata);
+
+internal sealed record TopologyTerm(TopologyLabel[] MatchLabelExpressions)
+{
+    public bool Matches(KubeNode node) => MatchLabelExpressions.All(
+        label => node.Label(label.Key) is { } value && label.Values.Contains(value));
+}
+
+internal sealed record TopologyLabel(string Key, string[] Values);
+
+internal sealed record SnapshotClass(ObjectMeta Metadata, Dictionary<string, string>? Parameters)
+    : KubeObject(Metadata);
 
 internal sealed record KubeNode(ObjectMeta Metadata, NodeSpec? Spec, PhaseStatus? Status)
     : KubeObject(Metadata)
@@ -87,10 +100,22 @@ internal sealed record KubeNode(ObjectMeta Metadata, NodeSpec? Spec, PhaseStatus
     [JsonIgnore]
     public string? StorageName => Label(DriverNames.NodeKey);
 
+    /// <summary>Whether it is being deleted, or an autoscaler has chosen it for that.</summary>
+    [JsonIgnore]
+    public bool IsBeingRemoved =>
+        IsDeleted || HasTaint("karpenter.sh/disrupted") || HasTaint("ToBeDeletedByClusterAutoscaler");
+
+    /// <summary>Whether a drain may be under way.</summary>
+    [JsonIgnore]
+    public bool IsCordoned => Spec?.Unschedulable == true || IsBeingRemoved;
+
+    public bool HasLabels(Dictionary<string, string> wanted) =>
+        wanted.All(one => Label(one.Key) == one.Value);
+
     public bool HasTaint(string key) => Spec?.Taints?.Any(taint => taint.Key == key) == true;
 }
 
-internal sealed record NodeSpec(Taint[]? Taints);
+internal sealed record NodeSpec(Taint[]? Taints, bool? Unschedulable = null);
 
 internal sealed record Taint(string Key, string Effect, string? Value = null, string? TimeAdded = null);
 
@@ -107,6 +132,8 @@ internal sealed record Pod(ObjectMeta Metadata, PodSpec Spec, PhaseStatus? Statu
         where name is not null
         select (KeyOf(Metadata.Namespace, name), volume.PersistentVolumeClaim?.ReadOnly == true);
 }
+
+internal sealed record PodTemplate(ObjectMeta Metadata, JsonElement Template) : KubeObject(Metadata);
 
 internal sealed record PodSpec(string? NodeName, PodVolume[]? Volumes);
 
@@ -128,7 +155,7 @@ internal sealed record SnapshotContent(ObjectMeta Metadata, ContentSpec Spec, Sn
 
 internal sealed record ContentSpec(
     string Driver, string DeletionPolicy, ContentSource Source, Reference VolumeSnapshotRef,
-    string? SourceVolumeMode);
+    string? SourceVolumeMode, string? VolumeSnapshotClassName);
 
 internal sealed record ContentSource(string? VolumeHandle, string? SnapshotHandle);
 

@@ -16,7 +16,11 @@ internal sealed class LeaderElection(
     private static readonly TimeSpan s_expired = TimeSpan.FromSeconds(15);
 
     private readonly FailureLog _failures = new(log, "this controller cannot lead");
-    private (string? Version, long At) _seen;
+    private (string? Version, string? Holder, long At) _seen;
+    private volatile bool _isVacant;
+
+    /// <summary>Whether the Lease had expired at the last look, so that no controller leads.</summary>
+    public bool IsVacant => _isVacant;
 
     /// <summary>
     /// Runs the work whenever this controller leads, and cancels it before another one may.
@@ -60,12 +64,24 @@ internal sealed class LeaderElection(
     {
         try
         {
-            Lease lease = await api.GetAsync(KubeKind.Leases, KubeObject.KeyOf(api.Namespace, name), ended) ??
-                throw new KubeException(null, $"there is no Lease {name}; 'helm upgrade' creates it again");
-            _seen = lease.Metadata.ResourceVersion == _seen.Version ? _seen
-                : (lease.Metadata.ResourceVersion, time.GetTimestamp());
-            if ((lease.Spec?.HolderIdentity ?? identity) != identity &&
-                time.GetElapsedTime(_seen.At) < s_expired)
+            if (await api.GetAsync(KubeKind.Leases, KubeObject.KeyOf(api.Namespace, name), ended)
+                is not { } lease)
+            {
+                // Argo CD does not apply the chart's Lease.
+                JsonObject empty = KubeClient.At(["metadata", "name"], name);
+                await api.CreateAsync(KubeKind.Leases, api.Namespace, empty, ended);
+                return false;
+            }
+
+            // The holder of a deleted Lease may still be at work.
+            if (lease.Metadata.ResourceVersion != _seen.Version)
+            {
+                string? holder = lease.Spec?.HolderIdentity ?? _seen.Holder;
+                _seen = (lease.Metadata.ResourceVersion, holder, time.GetTimestamp());
+            }
+
+            _isVacant = time.GetElapsedTime(_seen.At) >= s_expired;
+            if ((_seen.Holder ?? identity) != identity && !_isVacant)
             {
                 return false;
             }
@@ -79,6 +95,7 @@ internal sealed class LeaderElection(
                     ["renewTime"] = $"{time.GetUtcNow().UtcDateTime:yyyy-MM-dd'T'HH:mm:ss.ffffff'Z'}",
                 },
             }, ended);
+            _isVacant = false;
             _failures.Clear();
             return true;
         }

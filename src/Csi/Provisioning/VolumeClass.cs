@@ -19,7 +19,13 @@ internal sealed record VolumeClass(VolumeRequest Template, bool AllowsSharing, b
     /// <summary>Parameters that are meant for the caller of the driver begin with it.</summary>
     public const string CallerPrefix = "csi.storage.k8s.io/";
 
-    private const string Shared = "shared", Encryption = "encryption", Failover = "failover";
+    /// <summary>The caller adds these, as the standard provisioner does.</summary>
+    public const string ClaimName = $"{CallerPrefix}pvc/name",
+        ClaimNamespace = $"{CallerPrefix}pvc/namespace";
+
+    public const string Encryption = "encryption";
+
+    private const string Shared = "shared", Failover = "failover";
     private const long MiB = 1 << 20;
 
     public static bool IsForCaller(string key) => key.StartsWith(CallerPrefix, StringComparison.Ordinal);
@@ -71,7 +77,7 @@ internal sealed record VolumeClass(VolumeRequest Template, bool AllowsSharing, b
     /// <summary>The room for volumes of this class.</summary>
     public GetCapacityResponse CapacityIn(ClusterView cluster)
     {
-        NodeView[] nodes = [.. cluster.Nodes.Where(node => !node.IsWitness)];
+        NodeView[] nodes = [.. cluster.Nodes.Where(node => !node.IsWitness && node.AllDisks().Count > 0)];
         long[][] rooms =
         [
             .. from node in nodes

@@ -1,8 +1,10 @@
 using System.Collections.ObjectModel;
 using Grpc.Core;
+using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Csi.Kubernetes;
 using Ublk.Csi.Protocol;
 
 namespace Ublk.Csi.Provisioning;
@@ -23,13 +25,18 @@ internal sealed class VolumeProvisioner(AdminClient daemon, CreateOptionsReader 
         AccessibleTopology = { DriverNames.Anywhere() },
     };
 
-    public Task<CreateVolumeResponse> CreateAsync(CreateVolumeRequest request, CancellationToken ended)
+    public Task<CreateVolumeResponse> CreateAsync(CreateVolumeRequest request, CancellationToken ended) =>
+        CreateAsync(request, wanted => MakeAsync(wanted, request, ended), ended);
+
+    /// <param name="make">Makes the volume and gives it its contents, if it does not exist yet.</param>
+    public Task<CreateVolumeResponse> CreateAsync(
+        CreateVolumeRequest request, Func<VolumeRequest, Task<VolumeView>> make, CancellationToken ended)
     {
         string name = DriverNames.Allowed(CsiErrors.Required(request.Name, "a name"));
         return _gate.RunAsync(name, async () =>
         {
             VolumeRequest wanted = RequestFor(name, request);
-            VolumeView volume = await FindOrMakeAsync(wanted, request, ended);
+            VolumeView volume = await FindWholeAsync(name, ended) ?? await make(wanted);
             if (volume.Label(DriverNames.RequestLabel) != wanted.Labels![DriverNames.RequestLabel] ||
                 volume.SizeBytes < wanted.SizeBytes ||
                 (request.CapacityRange is { LimitBytes: > 0 } range && volume.SizeBytes > range.LimitBytes))
@@ -42,6 +49,24 @@ internal sealed class VolumeProvisioner(AdminClient daemon, CreateOptionsReader 
             await DeleteCloneSnapshotAsync(volume.Label(DriverNames.SourceLabel), name, ended);
             return new CreateVolumeResponse { Volume = Describe(volume, request.VolumeContentSource) };
         });
+    }
+
+    /// <summary>The request for a volume that a backup is to fill. Its settings are its class's.</summary>
+    public static VolumeRequest RequestToRestore(VolumeRequest wanted, IClaimBackup backup)
+    {
+        string source = $"backup {backup.Id}";
+        RequireSuitable(wanted, source, backup.SizeBytes, backup.Labels);
+        string? content = backup.Labels.GetValueOrDefault(ClaimLabels.Content);
+        if (content is not null && content != wanted.Labels![ClaimLabels.Content])
+        {
+            throw CsiErrors.Invalid(content == ClaimLabels.Block
+                ? $"{source} needs a claim with volumeMode Block"
+                : $"{source} needs a claim with volumeMode Filesystem, and a class with {content}");
+        }
+
+        bool isUnused = !backup.HasData && backup.Labels.ContainsKey(DriverNames.UnformattedLabel);
+        wanted = With(wanted, DriverNames.UnformattedLabel, isUnused ? DriverNames.Untouched : null);
+        return wanted with { Filling = source, BlockBytes = backup.BlockBytes };
     }
 
     /// <summary>The volume of which this one is a clone; null if there is no such clone.</summary>
@@ -125,6 +150,23 @@ internal sealed class VolumeProvisioner(AdminClient daemon, CreateOptionsReader 
         return null;
     }
 
+    private static void RequireSuitable(
+        VolumeRequest wanted, string source, long sizeBytes, IReadOnlyDictionary<string, string>? labels)
+    {
+        const string Encryption = DriverNames.EncryptionLabel;
+        if (labels?.GetValueOrDefault(Encryption) != wanted.Labels!.GetValueOrDefault(Encryption))
+        {
+            throw CsiErrors.Invalid($"a copy of {source} needs a class with the same encryption");
+        }
+
+        // A quota counts what a claim asks for, and not what it gets.
+        if (wanted.Labels!.ContainsKey(ClaimLabels.Name) && wanted.SizeBytes < sizeBytes)
+        {
+            throw CsiErrors.Fail(StatusCode.OutOfRange,
+                $"a copy of {source} needs a claim that asks for at least {Quantity.Of(sizeBytes)}");
+        }
+    }
+
     private static VolumeRequest With(VolumeRequest request, string label, string? value) =>
         value is null ? request : request with
         {
@@ -157,23 +199,41 @@ internal sealed class VolumeProvisioner(AdminClient daemon, CreateOptionsReader 
             .Order(StringComparer.Ordinal)
             .Append($"{source?.Snapshot?.SnapshotId}{source?.Volume?.VolumeId}")));
         wanted = With(wanted, DriverNames.EncryptionLabel, kind.IsEncrypted ? DriverNames.Luks : null);
+        if (request.Parameters.TryGetValue(VolumeClass.ClaimName, out string? claim) &&
+            request.Parameters.TryGetValue(VolumeClass.ClaimNamespace, out string? space))
+        {
+            wanted = With(With(wanted, ClaimLabels.Name, claim), ClaimLabels.Namespace, space);
+            wanted = With(wanted, ClaimLabels.Content, uses[0].Filesystem ?? ClaimLabels.Block);
+        }
+
         return With(wanted, DriverNames.RequestLabel, digest);
     }
 
-    private async Task<VolumeView> FindOrMakeAsync(
-        VolumeRequest wanted, CreateVolumeRequest request, CancellationToken ended)
+    // Deletes what a daemon or a controller has left unfinished, and what was thus never handed out.
+    private async Task<VolumeView?> FindWholeAsync(string name, CancellationToken ended)
     {
-        if (await CsiErrors.FindAsync(ReadAsync(wanted.Name, ended)) is { } found)
+        VolumeView? found = await CsiErrors.FindAsync(ReadAsync(name, ended));
+        if (found?.Label(DriverNames.RequestLabel) is null)
         {
-            if (found.Standing == VolumeStanding.Ready || found.Label(DriverNames.RequestLabel) is null)
-            {
-                return found;
-            }
-
-            // A daemon has died while it made the volume, which was thus never handed out.
-            await daemon.CallAsync(VolumeApi.DeleteVolume.For(wanted.Name), ended);
+            return found;
         }
 
+        switch (found)
+        {
+            case { Standing: not VolumeStanding.Ready }:
+                await daemon.CallAsync(VolumeApi.DeleteVolume.For(name), ended);
+                return null;
+            case { Filling: not null, Restore: null }:
+                await daemon.CallAsync(DataApi.AbandonFill.For(name, found.Id), ended);
+                return null;
+            default:
+                return found;
+        }
+    }
+
+    private async Task<VolumeView> MakeAsync(
+        VolumeRequest wanted, CreateVolumeRequest request, CancellationToken ended)
+    {
         wanted = request.VolumeContentSource is null
             ? With(wanted, DriverNames.UnformattedLabel, DriverNames.Untouched)
             : await CloneAsync(wanted, request, ended);
@@ -183,20 +243,17 @@ internal sealed class VolumeProvisioner(AdminClient daemon, CreateOptionsReader 
     private async Task<VolumeRequest> CloneAsync(
         VolumeRequest wanted, CreateVolumeRequest request, CancellationToken ended)
     {
-        const string Encryption = DriverNames.EncryptionLabel, Unformatted = DriverNames.UnformattedLabel;
+        const string Unformatted = DriverNames.UnformattedLabel;
         VolumeContentSource source = request.VolumeContentSource;
         (string volume, string name) = source.Snapshot is { } given
             ? SnapshotProvisioner.Parse(given.SnapshotId)
             : (source.Volume?.VolumeId ?? "", CloneSnapshotOf(wanted.Name));
         VolumeView original = await daemon.VolumeAsync(volume, ended);
-        if (original.Label(Encryption) != wanted.Labels!.GetValueOrDefault(Encryption))
-        {
-            throw CsiErrors.Invalid($"a copy of volume {volume} needs a class with the same encryption");
-        }
-
-        SnapshotView snapshot = source.Snapshot is null
-            ? await SnapshotProvisioner.TakeAsync(daemon, volume, name, ended)
+        SnapshotView? snapshot = source.Snapshot is null ? null
             : await daemon.CallAsync(SnapshotApi.Snapshot.For(volume, name), ended);
+        long sizeBytes = snapshot?.SizeBytes ?? original.SizeBytes;
+        RequireSuitable(wanted, $"volume {volume}", sizeBytes, original.Labels);
+        snapshot ??= await SnapshotProvisioner.TakeAsync(daemon, volume, name, ended);
         wanted = With(wanted, DriverNames.SourceLabel, source.Snapshot is null ? volume : null);
         bool isFormatted = original.Label(Unformatted) is null;
         wanted = With(wanted, Unformatted, isFormatted ? null : DriverNames.Untouched);

@@ -25,7 +25,7 @@ public sealed class RepeatableCommandTests
         "replica inspect", "replica check", "wire decode", "doctor", "completion", "access list",
         "upgrade plan", "upgrade check", "snapshot list", "snapshot show", "backup diff", "standby list",
         "snapshot schedule show", "backup schedule show", "backup list", "backup verify", "disk list",
-        "snapshot schedule list", "backup schedule list", "csi probe", "job list",
+        "snapshot schedule list", "backup schedule list", "csi probe", "csi unused", "job list",
     ];
 
     private static readonly Dictionary<string, Command> s_commands =

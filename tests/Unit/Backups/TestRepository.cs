@@ -31,6 +31,9 @@ internal sealed class TestRepository : IDisposable
     /// <summary>The moment of the next backup.</summary>
     public DateTimeOffset Next { get; set; } = new(2025, 3, 1, 2, 0, 0, TimeSpan.Zero);
 
+    /// <summary>The settings of the next backups.</summary>
+    public string[] Settings { get; set; } = [];
+
     public string Root => PathOf("my backups");
 
     public string[] Chunks => Files("chunks");
@@ -85,7 +88,7 @@ internal sealed class TestRepository : IDisposable
             await RepositoryLock.TakeAsync(repository.Store, LockKind.Run, attendance, ended);
         var source = new BackupSource(name, Next) { Owner = owner };
         Next = Next.AddDays(1);
-        return await new BackupRun(repository, held, attendance) { Rewrites = rewrites }
+        return await new BackupRun(repository, held, attendance) { Rewrites = rewrites, Settings = Settings }
             .RunAsync(volume, source, readsAll, ended);
     }
 

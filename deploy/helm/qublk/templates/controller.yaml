@@ -7,12 +7,19 @@ cluster:
   - {apiGroups: [""], resources: [nodes], verbs: [list, watch, patch]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
   - {apiGroups: [storage.k8s.io], resources: [storageclasses], verbs: [list, watch]}
-  - {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshots], verbs: [get]}
+  - {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshots, volumesnapshotclasses], verbs: [get]}
   - {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshotcontents], verbs: [get, list, watch, patch]}
   - {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshotcontents/status], verbs: [patch]}
 own:
   - {apiGroups: [storage.k8s.io], resources: [csistoragecapacities], verbs: [create, patch]}
-  - {apiGroups: [apps], resources: [daemonsets], resourceNames: [{{ .Release.Name }}-daemon], verbs: [get]}
+  - apiGroups: [apps]
+    resources: [daemonsets]
+    resourceNames: [{{ .Release.Name }}-daemon, {{ .Release.Name }}-node]
+    verbs: [get]
+  - {apiGroups: [""], resources: [podtemplates], resourceNames: [{{ .Release.Name }}-drain-guard], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [pods], verbs: [create]}
+  - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [list, create, delete]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [{{ .Release.Name }}-controller]
@@ -20,6 +27,7 @@ own:
 {{- end }}
 {{ include "qublk.account" (merge (dict "root" . "name" "controller") (include "qublk.controllerRights" . | fromYaml)) }}
 ---
+# A controller creates it if it is missing. Those of release 0.3 do not, and run until an upgrade has replaced them.
 apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata: {name: {{ .Release.Name }}-controller}
@@ -37,10 +45,13 @@ spec:
   template:
     metadata:
       labels: {{- include "qublk.labels" (list . "controller") | nindent 8 }}
+        {{- include "qublk.extra" .Values.controller.podLabels | nindent 8 }}
+      annotations: {{ .Values.controller.podAnnotations | default dict | toJson }}
     spec:
-      {{- include "qublk.placement" . | nindent 6 }}
+      {{- include "qublk.selection" . | nindent 6 }}
+      {{- include "qublk.podBasics" . | nindent 6 }}
       serviceAccountName: {{ .Release.Name }}-controller
-      priorityClassName: system-cluster-critical
+      {{- include "qublk.podSettings" (list .Values.controller "system-cluster-critical") | nindent 6 }}
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -50,15 +61,31 @@ spec:
       containers:
         - name: controller
           {{- include "qublk.image" . | nindent 10 }}
-          args: [csi, controller, --release={{ .Release.Name }}]
-          # Root only because the daemon's socket is root's.
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-            seccompProfile: {type: RuntimeDefault}
-          resources: {{ toJson .Values.controller.resources }}
+          args:
+            - csi
+            - controller
+            - --release={{ .Release.Name }}
+            {{- $schedules := include "qublk.backupSchedules" . }}
+            {{- if (.Values.backup).secret }}
+            - --backup-secret=/etc/qublk/backup
+            - {{ printf "--backup-schedules=%s" $schedules | quote }}
+            {{- end }}
+          env: {{ .Values.controller.extraEnv | default list | toJson }}
+          # Root only because the daemon's socket is root's. SELinux keeps a confined container from that socket.
+          {{- $context := set (include "qublk.unprivileged" . | fromYaml) "seLinuxOptions" (dict "type" "spc_t") }}
+          {{- include "qublk.containerSettings" (list .Values.controller $context) | nindent 10 }}
+          readinessProbe:
+            exec: {command: [qublk, csi, probe]}
+            timeoutSeconds: 5
           volumeMounts:
             - {name: run, mountPath: /run/qublk, readOnly: true}
+            {{- if (.Values.backup).secret }}
+            - {name: backup-secret, mountPath: /etc/qublk/backup, readOnly: true}
+            {{- end }}
+            {{- include "qublk.extra" .Values.controller.extraVolumeMounts | nindent 12 }}
       volumes:
         - {name: run, hostPath: {path: {{ quote .Values.runDir }}, type: DirectoryOrCreate}}
+        {{- with (.Values.backup).secret }}
+        - {name: backup-secret, secret: {secretName: {{ quote . }}, optional: true, defaultMode: 0400}}
+        {{- end }}
+        {{- include "qublk.extra" .Values.controller.extraVolumes | nindent 8 }}

@@ -6,6 +6,9 @@ spec:
   attachRequired: false
   fsGroupPolicy: File
   storageCapacity: true
+  {{- if .Values.seLinuxMount }}
+  seLinuxMount: true
+  {{- end }}
 {{- with .Values.storageClass }}
 {{- if .enabled }}
 ---

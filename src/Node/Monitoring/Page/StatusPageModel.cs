@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
 using Ublk.Node.Operations;
@@ -80,6 +81,7 @@ internal sealed class StatusPageModel
         ? row.Volume.Attachment?.Node == node || row.Volume.Replicas.Any(replica => replica.Node == node)
         : row.Volume.Name.Contains(word, StringComparison.Ordinal) || row.Volume.Health == word ||
             row.Findings.Any(finding => finding.Code == word) ||
+            ClaimLabels.ClaimOf(row.Volume.Labels)?.Contains(word, StringComparison.Ordinal) == true ||
             row.Volume.Labels?.Any(label =>
                 word.Equals($"{label.Key}={label.Value}", StringComparison.OrdinalIgnoreCase)) == true ||
             row.Volume.Replicas.Any(replica => ValueWords.Of(replica.Stage) == word);

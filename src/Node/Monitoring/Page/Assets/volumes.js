@@ -67,9 +67,14 @@ function row({ volume, findings }, nodes, isOpen) {
       h('h3', {}, button('open', name, { class: 'opener', 'aria-expanded': `${isOpen}` }, name)),
       h('p', {}, status(healthTones[health] ?? 'unknown', health), ' ',
         h('span', { class: 'dim' }, bytes(volume.sizeBytes))),
-      protection(volume)),
+      claim(volume), protection(volume)),
     places(volume, nodes),
     isOpen ? details(volume, findings) : isTroubled && gist(volume, findings[0]));
+}
+
+function claim({ labels }) {
+  const parts = [labels?.['qublk.csi/namespace'], labels?.['qublk.csi/claim']];
+  return parts.every(Boolean) && h('p', { class: 'dim' }, `claim ${parts.join('/')}`);
 }
 
 function protection({ standby, snapshots, lastBackup }) {

@@ -1,0 +1,62 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.Csi.Kubernetes;
+
+namespace Ublk.Csi.Controllers;
+
+/// <summary>
+/// Names its claim on each volume that an older release or an operator has made, or that has a new claim.
+/// </summary>
+internal sealed class ClaimLabeler(ControllerContext context)
+{
+    public WorkItem Item => new("the labels of volumes", LabelAsync) { Rest = TimeSpan.FromSeconds(10) };
+
+    /// <summary>The labels that a volume should get; null if it needs none.</summary>
+    /// <param name="owners">
+    /// Its PersistentVolumes. Only they are believed, because any user's claim may name any of them.
+    /// </param>
+    public static Dictionary<string, string>? ChangeOf(
+        IReadOnlyDictionary<string, string>? labels, IEnumerable<PersistentVolume> owners)
+    {
+        Dictionary<string, string>[] valid =
+        [
+            .. owners.Where(one => one is { Status.Phase: "Bound", Spec.ClaimRef: not null })
+                .OrderBy(one => one.Metadata.CreationTimestamp).Select(one => LabelsOf(one.Spec)),
+        ];
+        bool isCurrent =
+            valid.Any(one => one.All(label => labels?.GetValueOrDefault(label.Key) == label.Value));
+        return isCurrent ? null : valid.FirstOrDefault();
+    }
+
+    private static Dictionary<string, string> LabelsOf(VolumeSpec spec) => new(StringComparer.Ordinal)
+    {
+        [ClaimLabels.Namespace] = spec.ClaimRef!.Namespace!, [ClaimLabels.Name] = spec.ClaimRef.Name!,
+        [ClaimLabels.Content] = spec.VolumeMode == "Block" ? ClaimLabels.Block
+            : spec.Csi!.FsType?.ToLowerInvariant() ?? VolumeUse.Ext4,
+    };
+
+    private async Task LabelAsync(CancellationToken ended)
+    {
+        IReadOnlyList<VolumeView> volumes = await context.Daemon.CallAsync(VolumeApi.Volumes, ended);
+        var owners = context.State.Volumes.Values.ToLookup(one => one.Handle, StringComparer.Ordinal);
+        foreach (VolumeView volume in volumes)
+        {
+            if (ChangeOf(volume.Labels, owners[volume.Name]) is not { } labels)
+            {
+                continue;
+            }
+
+            try
+            {
+                _ = await context.Daemon.CallAsync(
+                    VolumeApi.LabelVolume.For(volume.Name), new LabelChange { Labels = labels }, ended);
+            }
+            catch (CommandException refusal)
+            {
+                // The other volumes need their labels, or no schedule would back them up.
+                await context.Events.TellAsync(
+                    KubeKind.Volumes, owners[volume.Name].First(), "LabelingFailed", refusal.Message, ended);
+            }
+        }
+    }
+}
