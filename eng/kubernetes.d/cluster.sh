@@ -6,6 +6,10 @@ set -eEuo pipefail
 export KUBECONFIG=$work/admin.conf KUBECACHEDIR=$work/cache HELM_CACHE_HOME=$work/cache
 api=198.51.100.1
 nodes=(alpha beta 3rd)
+# Further nodes, which a script may start.
+spares=(delta epsilon zeta)
+# The host's disk may be fuller than a kubelet would allow.
+keep_free=0%
 
 say() { printf -- '--- %3d s: %s\n' "$SECONDS" "$*"; }
 
@@ -65,7 +69,7 @@ api_start() {
 
 api_kill() { kill -KILL "$(<"$work/api.pid")"; }
 
-number_of() { printf '%s\n' "${nodes[@]}" | grep -nx "$1" | cut -d : -f 1; }
+number_of() { printf '%s\n' "${nodes[@]}" "${spares[@]}" | grep -nx "$1" | cut -d : -f 1; }
 
 # The first process of a node.
 init_of() { pgrep --parent "$(<"$work/$1.pid")"; }
@@ -80,6 +84,17 @@ ask() {
     QUBLK_SOCKET=/proc/$init/root/run/qublk/admin.sock "$qublk" "${@:2}"
 }
 
+# machine_start NUMBER: the node "vm" has Debian 13's kernel, and no stand-in. Only Kubernetes reaches into it.
+machine_start() {
+    ip tuntap add "node$1" mode tap
+    ip link set "node$1" up master nodes
+    ip route replace "10.244.$1.0/24" via "192.0.2.1$1"
+    spawn cable /usr/bin/python3 eng/kubernetes.d/tap-relay.py "node$1" "$work/cable"
+    within 30 test -S "$work/cable"
+    spawn vm eng/vm --kernel 6.12 --modules '' --memory 3G --scratch 8G --timeout 3600 --writable "$work" \
+        --net "$work/cable,192.0.2.1$1/24" --env "work=$work" --env "PATH=$PATH" -- eng/kubernetes.d/node vm "$1"
+}
+
 # node_start NODE: also after its death; its disk has what was written, and its memory is gone.
 node_start() {
     local number
@@ -87,6 +102,10 @@ node_start() {
     # A host boots without cgroups. A kubelet would wait six seconds for each old one's container.
     if [[ -d $cgroup/$1 ]]; then within 30 find "$cgroup/$1" -depth -type d -delete; fi
     mkdir -p "$cgroup/$1" "$work/$1"/{lib,log} "$work/journal"
+    if [[ $1 == vm ]]; then
+        machine_start "$number"
+        return
+    fi
     # shellcheck disable=SC2016 # for the inner shell
     spawn "$1" sh -c 'echo 0 >"$0/cgroup.procs" && exec "$@"' "$cgroup/$1" \
         unshare --net --mount --uts --ipc --cgroup --pid --fork --kill-child --mount-proc \
@@ -120,7 +139,7 @@ cluster_start() {
     openssl req -x509 -newkey rsa:2048 -noenc -keyout "$work/api.key" -out "$work/api.crt" -subj /CN=api \
         -addext "subjectAltName=IP:$api,IP:127.0.0.1" 2>/dev/null
     account admin admin system:masters
-    for node in "${nodes[@]}"; do account "$node" "system:node:$node" system:nodes; done
+    for node in "${nodes[@]}" "${spares[@]}"; do account "$node" "system:node:$node" system:nodes; done
     spawn etcd etcd --data-dir "$work/etcd" --unsafe-no-fsync \
         --{listen,advertise}-client-urls=http://127.0.0.1:2379
     for node in "${nodes[@]}"; do node_start "$node"; done
@@ -130,13 +149,27 @@ cluster_start() {
         --service-account-private-key-file "$work/api.key" --root-ca-file "$work/api.crt" \
         --flex-volume-plugin-dir "$work/flex"
     spawn scheduler kube-scheduler --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0
-    within 120 kubectl wait --for condition=Ready "${nodes[@]/#/node/}" --timeout 120s
+    within 600 kubectl wait --for condition=Ready "${nodes[@]/#/node/}" --timeout 120s
     within 60 kubectl get serviceaccount default
+}
+
+# cluster_erase: ends the nodes and the control plane, and deletes all that they have stored.
+cluster_erase() {
+    local part
+    for part in "${nodes[@]}"; do node_kill "$part"; done
+    for part in scheduler controllers api etcd; do
+        kill -KILL "$(<"$work/$part.pid")"
+        within 60 test ! -e "/proc/$(<"$work/$part.pid")/fd/1"
+    done
+    ip link delete nodes
+    for part in "${nodes[@]}" etcd cache journal tokens.csv api.up; do rm -rf --one-file-system "${work:?}/$part"; done
 }
 
 # chart install|upgrade OPTION...: with the settings that the nodes here need.
 chart() {
-    helm "$1" qublk deploy/helm/qublk --namespace qublk --create-namespace --set daemon.modulesDir=/var/lib/modules \
+    helm "$1" qublk "${chart_dir:-deploy/helm/qublk}" --namespace qublk --create-namespace \
+        --set daemon.modulesDir=/var/lib/modules \
+        ${keep_free:+--set "daemon.settings.keep-free=$keep_free"} \
         --set daemon.settings.nbd-driver=/run/qublk/nbd --set kubeletDir=/var/lib/elsewhere "${@:2}" \
         >"$work/helm.log" 2>&1 || fail "helm $*: $(<"$work/helm.log")"
 }

@@ -34,8 +34,10 @@ claim() {
 volume_of() { get "pvc/$1" .spec.volumeName; }
 
 # pod_spec CLAIM COMMAND [NODE]: the volume is at /data, or with $raw at /dev/data. The node is only preferred.
+# With $as_root or $raw, the pod has no fsGroup, so the kubelet never looks into its volume.
 pod_spec() {
-    jq -cn --arg claim "$1" --arg command "$2" --arg node "${3:-any}" --arg raw "${raw:-}" '{
+    jq -cn --arg claim "$1" --arg command "$2" --arg node "${3:-any}" --arg raw "${raw:-}" \
+        --arg root "${as_root:-}" '{
         terminationGracePeriodSeconds: 0,
         securityContext: {runAsUser: 1000, runAsGroup: 1000, fsGroup: 2000},
         affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, preference:
@@ -49,13 +51,21 @@ pod_spec() {
                 ({name: "data", mountPath: "/data"} | select($raw == ""))]}],
         volumes: [{name: "data", persistentVolumeClaim: {claimName: $claim}},
             {name: "journal", hostPath: {path: "/var/lib/journal"}}]} |
-        if $raw != "" then del(.securityContext) else . end'
+        if $raw + $root != "" then del(.securityContext) else . end'
 }
 
 # pod NAME CLAIM NODE: it only waits.
 pod() {
     apply <<<"{apiVersion: v1, kind: Pod, metadata: {name: $1}, spec: $(pod_spec "$2" 'exec sleep 86400' |
         jq -c --arg node "$3" '.nodeSelector = {"kubernetes.io/hostname": $node}')}"
+}
+
+# agent NAME NODE: a privileged pod that sees the node's /var/lib, as those of monitoring do.
+agent() {
+    apply <<<"{apiVersion: v1, kind: Pod, metadata: {name: $1}, spec: {nodeName: $2, terminationGracePeriodSeconds: 0,
+        containers: [{name: agent, image: 'localhost/load:latest', imagePullPolicy: Never,
+            securityContext: {privileged: true}, volumeMounts: [{name: host, mountPath: /host, readOnly: true}]}],
+        volumes: [{name: host, hostPath: {path: /var/lib}}]}}"
 }
 
 runs() { has "pod/$1" .status.phase Running; }

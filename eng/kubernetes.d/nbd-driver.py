@@ -51,6 +51,8 @@ class Device:
             [sys.executable, "-S", Path(__file__).with_name("loop-holder.py"), self.file, str(block)],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
         self.number = self.ask_holder()
+        # Unlike the number, this never passes to another device. eng/kubernetes looks for leaks by it.
+        print("diskseq", Path(f"/sys/block/loop{self.number}/diskseq").read_text().strip(), flush=True)
         checked(libc.umount2(bytes(self.file), MNT_DETACH))
         self.file.unlink()
         make_node(f"/dev/nbd{self.number}", self.number)

@@ -35,6 +35,18 @@ internal static class DriverNames
     /// <summary>The UID of a pod whose mount of the volume has failed for good.</summary>
     public const string FailedPodLabel = $"{Driver}/failed-pod";
 
+    /// <summary>When the volume's filesystem has failed lately: Unix times with dashes between.</summary>
+    public const string FailuresLabel = $"{Driver}/failures";
+
+    /// <summary>An operator's order to repair the filesystem before its next mount.</summary>
+    public const string RepairLabel = $"{Driver}/repair";
+
+    /// <summary>The Unix time of the last trim.</summary>
+    public const string TrimmedLabel = $"{Driver}/trimmed";
+
+    /// <summary>Marks a volume whose failover the driver has made manual, and will set back.</summary>
+    public const string PinnedLabel = $"{Driver}/pinned";
+
     /// <summary>A name for a volume, snapshot or node: the given one if the cluster allows it.</summary>
     public static string Allowed(string name)
     {

@@ -15,11 +15,20 @@ internal sealed class SystemPrograms(TimeProvider time)
     /// <param name="secrets">Options that it may repeat in its complaint, and that no log may have.</param>
     public async Task RunAsync(string[] command, string input = "", IEnumerable<string>? secrets = null)
     {
-        ChildResult result;
+        if (await TryAsync(command, input) is { ExitCode: not 0 } result)
+        {
+            throw CsiErrors.Fail(StatusCode.Internal,
+                $"{command[0]} has failed: {Without(secrets ?? [], string.Join(' ', result.LastLines(3)))}");
+        }
+    }
+
+    /// <summary>Leaves it to the caller to judge the exit code.</summary>
+    public async Task<ChildResult> TryAsync(string[] command, string input = "")
+    {
         try
         {
             // In a container, device-mapper would wait for ever for the host's udev.
-            result = await ChildProcess.Piped(command[0], command[1..])
+            return await ChildProcess.Piped(command[0], command[1..])
                 .WithEnvironment(("DM_DISABLE_UDEV", "1"))
                 .RunAsync(Encoding.UTF8.GetBytes(input), KeptLength, Timeout.InfiniteTimeSpan, time, default);
         }
@@ -28,12 +37,6 @@ internal sealed class SystemPrograms(TimeProvider time)
             throw CsiErrors.Fail(StatusCode.FailedPrecondition,
                 $"{command[0]} cannot be started: {ChildProcess.ReasonOf(failure)}; use the image of the " +
                 "chart");
-        }
-
-        if (result.ExitCode != 0)
-        {
-            throw CsiErrors.Fail(StatusCode.Internal,
-                $"{command[0]} has failed: {Without(secrets ?? [], string.Join(' ', result.LastLines(3)))}");
         }
     }
 

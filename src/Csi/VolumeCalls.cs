@@ -15,7 +15,7 @@ internal static class VolumeCalls
 
     /// <param name="value">Empty removes the label.</param>
     /// <param name="expected">The value that it must have now; null for any.</param>
-    public static Task LabelAsync(
+    public static Task<VolumeView> LabelAsync(
         this AdminClient daemon, string volume, string key, string value, string? expected,
         CancellationToken ended)
     {

@@ -40,6 +40,13 @@ public static class PathStatus
         return Libc.Result(Libc.Access(path, WriteOk)) is < 0 and int error ? Errno.Describe(error) : null;
     }
 
+    /// <summary>
+    /// Whether the ext4 or XFS of a path has shut down after an error. Both then refuse to look for an
+    /// attribute. On Linux 6.12 to 6.14, the options of an ext4 do not show that state.
+    /// </summary>
+    public static bool IsShutDown(string path) =>
+        Libc.Result((int)Libc.GetAttributeAt(path, "user.qublk", 0, 0)) == -Errno.EIO;
+
     /// <summary>statx(2); 0 or −errno.</summary>
     internal static int Read(string path, out FileStatus status) =>
         Read(path, flags: 0, FileStatus.MaskBasic | FileStatus.MaskDirectAlign, out status);

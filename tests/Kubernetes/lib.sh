@@ -23,6 +23,12 @@ exists() { ask alpha volume list --json | jq -e --arg name "$1" 'any(.[]; .name 
 is_deleted() { ask alpha volume list --json | jq -e --arg name "$1" 'all(.[]; .name != $name)'; }
 is_empty() { ask alpha volume list --json | jq -e 'length == 0' && [[ -z $(kubectl get pv --output name) ]]; }
 
+# in_daemon NODE ARGUMENT...: runs qublk in the pod of a node's daemon.
+in_daemon() {
+    kubectl exec --namespace qublk "$(kubectl get pods --namespace qublk --output name \
+        --selector app.kubernetes.io/component=daemon --field-selector "spec.nodeName=$1")" -- qublk "${@:2}"
+}
+
 # is_refused TEXT COMMAND...
 is_refused() {
     local said
@@ -32,3 +38,18 @@ is_refused() {
 # megabytes_in POD: the size of its filesystem.
 megabytes_in() { in_pod "$1" 'df -Pm /data' | awk 'NR == 2 { print $2 }'; }
 is_larger() { (($(megabytes_in "$1") > $2)); }
+
+# uses CLAIM OPERATOR MEGABYTES: compares the space of its replica on alpha, as test does.
+uses() {
+    local id
+    id=$(ask alpha volume show "$(volume_of "$1")" --json | jq -r .id)
+    test "$(du -m "$work/alpha/lib/qublk/replicas/$id"*.img | cut -f 1)" "$2" "$3"
+}
+
+# gives_space_back POD CLAIM: for a small ext4, and a short node.trimInterval.
+gives_space_back() {
+    in_pod "$1" 'yes | dd of=/data/large bs=1M count=24 iflag=fullblock conv=fsync status=none'
+    within 120 uses "$2" -ge 24
+    in_pod "$1" 'rm /data/large && sync /data'
+    within 300 uses "$2" -lt 16
+}

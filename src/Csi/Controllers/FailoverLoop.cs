@@ -2,6 +2,7 @@ using System.Net;
 using System.Text.Json;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Csi.Kubernetes;
 
 namespace Ublk.Csi.Controllers;
@@ -20,6 +21,12 @@ internal sealed class FailoverLoop(ControllerContext context)
     private readonly KubeClient _api = context.Api;
     private Dictionary<string, long> _silentSince = [];
     private HashSet<string> _dead = [];
+
+    /// <summary>
+    /// Cancelled while another controller has the Lease. Only its holder changes pins and labels, because
+    /// two with different knowledge would undo each other's work.
+    /// </summary>
+    public CancellationToken Leading { get; set; } = new(canceled: true);
 
     public async Task RunAsync(CancellationToken ending)
     {
@@ -102,12 +109,49 @@ internal sealed class FailoverLoop(ControllerContext context)
             await SetTaintAsync(node, isSet: true, ended);
         }
 
+        bool isLeader = !Leading.IsCancellationRequested;
         await Task.WhenAll(
         [
             .. plan.Evictions.Select(one => EvictAsync(one, ended)),
             .. plan.Detachments.Select(one => DetachAsync(one, ended)),
             .. plan.ToUntaint.Select(node => SetTaintAsync(node, isSet: false, ended)),
+            .. plan.Pins.Where(_ => isLeader).Select(pin => PinAsync(pin, ended)),
+            .. plan.Relabellings.Where(_ => isLeader).Select(one => RelabelAsync(one, ended)),
         ]);
+    }
+
+    // The label is set first and removed last, so an interrupted change never looks like an operator's.
+    private async Task PinAsync(Pin pin, CancellationToken ended)
+    {
+        string name = pin.Volume;
+        if (pin.IsSet)
+        {
+            _ = await context.Daemon.LabelAsync(name, DriverNames.PinnedLabel, "true", expected: null, ended);
+        }
+
+        var settings = new VolumeSettings
+        {
+            Failover = pin.IsSet ? FailoverPolicy.Manual : FailoverPolicy.Release,
+        };
+        _ = await context.Daemon.CallAsync(VolumeApi.SetVolume.For(name), settings, ended);
+        if (!pin.IsSet)
+        {
+            _ = await context.Daemon.LabelAsync(name, DriverNames.PinnedLabel, "", expected: null, ended);
+        }
+
+        context.Log.Said(pin.IsSet ? $"volume {name} does not fail over, because its pod would not follow"
+            : $"volume {name} may fail over again");
+    }
+
+    private async Task RelabelAsync(Relabelling change, CancellationToken ended)
+    {
+        bool isFit = change.Obstacle is null;
+        _ = await _api.PatchAsync(
+            KubeKind.Nodes, change.Host,
+            KubeClient.At(["metadata", "labels", DriverNames.AttachableKey], isFit ? "true" : null), ended);
+        (string reason, string text) = isFit ? ("NodeAttachable", "it gets pods with volumes again")
+            : ("NodeNotAttachable", $"it gets no pods with volumes, because {change.Obstacle}");
+        await context.Events.TellAsync(KubeKind.Nodes, change.Host, reason, text, ended, isWarning: !isFit);
     }
 
     private async Task SetTaintAsync(KubeNode node, bool isSet, CancellationToken ended)
@@ -132,11 +176,11 @@ internal sealed class FailoverLoop(ControllerContext context)
 
         string text = eviction.Obstacle is null ? $"{eviction.Cause}; pod {eviction.Pod.Name} is replaced"
             : $"{eviction.Cause}; pod {eviction.Pod.Name} is not replaced, because {eviction.Obstacle}";
-        await context.Events.TellAsync(KubeKind.Pods, eviction.Pod, "VolumeLost", text, ended);
+        await context.Events.TellAsync(KubeKind.Pods, eviction.Pod, "VolumeLost", text, ended, isShared: true);
         foreach (Claim claim in eviction.Pod.Claims()
             .Select(one => context.State.Claims.GetValueOrDefault(one.Key)).OfType<Claim>())
         {
-            await context.Events.TellAsync(KubeKind.Claims, claim, "VolumeLost", text, ended);
+            await context.Events.TellAsync(KubeKind.Claims, claim, "VolumeLost", text, ended, isShared: true);
         }
     }
 

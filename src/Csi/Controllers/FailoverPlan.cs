@@ -1,4 +1,5 @@
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Csi.Kubernetes;
 
 namespace Ublk.Csi.Controllers;
@@ -15,6 +16,13 @@ internal sealed record Eviction(Pod Pod, string Cause, bool IsForced, string? Ob
 internal sealed record Detachment(
     string Volume, string Node, KubeNode? Host, bool IsForced, bool IsShared = false);
 
+/// <summary>A volume that is to wait for its node from now on, or to fail over again.</summary>
+internal sealed record Pin(string Volume, bool IsSet);
+
+/// <summary>A node that is to lose the label that attracts pods with volumes, or to get it back.</summary>
+/// <param name="Obstacle">Why it can attach no volume; null if it can.</param>
+internal sealed record Relabelling(KubeNode Host, string? Obstacle);
+
 /// <summary>
 /// Decides which pods to replace and which nodes to taint. Whether a node is dead is the storage cluster's
 /// word alone: a silent kubelet changes nothing. No data depends on it, because the replicas fence an old
@@ -24,6 +32,7 @@ internal sealed class FailoverPlan
 {
     public const string Taint = $"{DriverNames.Driver}/fenced";
     public const string OutOfService = "node.kubernetes.io/out-of-service";
+    public const string Unschedulable = "node.kubernetes.io/unschedulable";
 
     private const string OptOut = $"{DriverNames.Driver}/failover";
 
@@ -49,6 +58,11 @@ internal sealed class FailoverPlan
                 one => one is { IsForced: true, Obstacle: null } && one.Pod.Spec.NodeName == node.Name))];
             ToUntaint = [.. state.Nodes.Values.Where(node => node.HasTaint(Taint) && !IsSilent(node) &&
                 node.Status?.IsReady == true)];
+            ILookup<string?, Pod> users = state.Volumes.Values
+                .SelectMany(state.UsersOf, (volume, pod) => (volume.Handle, pod))
+                .ToLookup(use => use.Handle, use => use.pod, StringComparer.Ordinal);
+            Pins = [.. cluster.Volumes.Select(volume => PinOf(volume, users[volume.Name])).OfType<Pin>()];
+            Relabellings = [.. cluster.Nodes.Select(RelabellingOf).OfType<Relabelling>()];
         }
     }
 
@@ -61,7 +75,16 @@ internal sealed class FailoverPlan
 
     public IReadOnlyList<Detachment> Detachments { get; } = [];
 
-    public bool IsEmpty => ToTaint.Count + ToUntaint.Count + Evictions.Count + Detachments.Count == 0;
+    public IReadOnlyList<Pin> Pins { get; } = [];
+
+    public IReadOnlyList<Relabelling> Relabellings { get; } = [];
+
+    public bool IsEmpty => this is
+    {
+        ToTaint: [], ToUntaint: [], Evictions: [], Detachments: [], Pins: [], Relabellings: [],
+    };
+
+    private static bool IsPinned(VolumeView volume) => volume.Label(DriverNames.PinnedLabel) is not null;
 
     private static bool IsOn(VolumeView volume, string node) => volume.Sharing is { } both
         ? both.Source.Node == node || both.Destination.Node == node : volume.Attachment?.Node == node;
@@ -71,6 +94,48 @@ internal sealed class FailoverPlan
     private KubeNode? HostOf(string node) =>
         _state.Nodes.Values.FirstOrDefault(one => one.StorageName == node);
 
+    private VolumeView[] VolumesOf(Pod pod) => [.. pod.Claims()
+        .Select(claim => _volumes.GetValueOrDefault(_state.VolumeOf(claim.Key)?.Handle ?? ""))
+        .OfType<VolumeView>()];
+
+    // The label is removed instead of changed, because a kubelet refuses a driver that reports another value.
+    private Relabelling? RelabellingOf(NodeView node)
+    {
+        if (node.IsWitness || !node.IsReachable || HostOf(node.Name) is not { } host)
+        {
+            return null;
+        }
+
+        string? obstacle = node switch
+        {
+            { HasDevices: false } => "its daemon has found neither the module ublk_drv nor nbd; install " +
+                "one, and restart the daemon",
+
+            // A kubelet that restarts needs the label for the pods that it has, so it stays where it can.
+            { Standing: not NodeStanding.Active } when !host.HasTaint(Unschedulable) =>
+                "qublk has cordoned it; see 'qublk node list'",
+            _ => null,
+        };
+        bool isLabelled = host.Label(DriverNames.AttachableKey) is not null;
+        return isLabelled == (obstacle is null) ? null : new Relabelling(host, obstacle);
+    }
+
+    // A release that no new pod follows would only turn a pause of the old pod's I/O into errors.
+    private Pin? PinOf(VolumeView volume, IEnumerable<Pod> users)
+    {
+        Pod[] here = [.. users.Where(pod => volume is { Sharing: null, Attachment.Node: var node } &&
+            _state.Nodes.GetValueOrDefault(pod.Spec.NodeName ?? "")?.StorageName == node)];
+        if (here.Any(pod => pod.Annotation(OptOut) == "false") || (here.Length > 0 && here.All(Stays)))
+        {
+            return volume.Failover == FailoverPolicy.Release ? new Pin(volume.Name, IsSet: true) : null;
+        }
+
+        return IsPinned(volume) ? new Pin(volume.Name, IsSet: false) : null;
+
+        bool Stays(Pod pod) => ObstacleOf(pod, isForced: true, held: null) is not null ||
+            VolumesOf(pod).Any(one => one.Failover == FailoverPolicy.Manual && !IsPinned(one));
+    }
+
     private Eviction? EvictionOf(Pod pod)
     {
         if (pod.HasEnded ||
@@ -79,9 +144,7 @@ internal sealed class FailoverPlan
             return null;
         }
 
-        VolumeView[] volumes = [.. pod.Claims()
-            .Select(claim => _volumes.GetValueOrDefault(_state.VolumeOf(claim.Key)?.Handle ?? ""))
-            .OfType<VolumeView>()];
+        VolumeView[] volumes = VolumesOf(pod);
 
         // A pod that has come to a returned node after the release is not the one that lost the volume.
         bool isSilent = IsSilent(host);
@@ -89,6 +152,13 @@ internal sealed class FailoverPlan
             (isSilent || pod.Metadata.CreationTimestamp?.AddSeconds(1) < one.Released.At));
         VolumeView? failed =
             Array.Find(volumes, one => one.Label(DriverNames.FailedPodLabel) == pod.Metadata.Uid);
+
+        if (released is null && _dead.Contains(node) &&
+            Array.Find(volumes, one => IsPinned(one) && IsOn(one, node)) is { } pinned)
+        {
+            return new Eviction(pod, $"node {node} is silent, and volume {pinned.Name} waits for it",
+                IsForced: true, ObstacleOf(pod, isForced: true, pinned));
+        }
 
         // The scheduler chooses a dead node until its kubelet is missed. No release names that node.
         bool isStranded = _dead.Contains(node) && pod.Status?.Phase == "Pending" && volumes.Length > 0 &&
@@ -130,17 +200,12 @@ internal sealed class FailoverPlan
             return "it belongs to its node";
         }
 
-        if (held is not null)
-        {
-            return $"its node still has volume {held.Name}";
-        }
-
         if (isForced && HasForeignVolume(pod))
         {
             return "it may still write to a volume of another driver";
         }
 
-        return null;
+        return held is null ? null : $"its node still has volume {held.Name}";
     }
 
     private bool HasForeignVolume(Pod pod) =>

@@ -10,9 +10,14 @@ internal sealed class Informer<T>(KubeKind<T> kind, Func<T, bool> isKept) where 
 {
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_missingPause = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_longestPause = TimeSpan.FromSeconds(16);
 
     private readonly TaskCompletionSource _listed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile ImmutableDictionary<string, T> _items = ImmutableDictionary<string, T>.Empty;
+    private TimeSpan _backoff = s_pause;
+
+    // From where the watch continues; null if a list is needed first.
+    private string? _version;
 
     /// <summary>By <see cref="KubeObject.Key"/>. The result never changes.</summary>
     public IReadOnlyDictionary<string, T> Items => _items;
@@ -26,34 +31,53 @@ internal sealed class Informer<T>(KubeKind<T> kind, Func<T, bool> isKept) where 
         var failures = new FailureLog(log, $"the {kind.Plural} are not watched");
         while (true)
         {
+            long began = time.GetTimestamp();
             try
             {
-                (List<T> all, string version) = await api.ListAsync(kind, null, ending);
-                _items = all.Where(isKept).ToImmutableDictionary(one => one.Key, StringComparer.Ordinal);
-                failures.Clear();
-                _ = _listed.TrySetResult();
-                onChange();
+                _version ??= await ListAsync();
+                began = time.GetTimestamp();
                 while (true)
                 {
-                    version = await api.WatchAsync(kind, version, Apply, ending);
+                    _version = await api.WatchAsync(kind, _version, Apply, ending);
                 }
+            }
+            catch (KubeException missing) when (missing.Status == HttpStatusCode.NotFound)
+            {
+                // The kinds of snapshots may be installed later, or never.
+                _version = null;
+                _ = _listed.TrySetResult();
+                await Task.Delay(s_missingPause, time, ending);
             }
             catch (KubeException failure)
             {
-                // The kinds of snapshots may be installed later, or never. An expired watch is no trouble.
-                bool isMissing = failure.Status == HttpStatusCode.NotFound;
-                _ = isMissing && _listed.TrySetResult();
-                if (!isMissing && failure.Status != HttpStatusCode.Gone)
+                if (_version is not null && time.GetElapsedTime(began) > s_longestPause)
+                {
+                    _backoff = s_pause;
+                    failures.Clear();
+                }
+
+                // An expired watch is no trouble.
+                if (failure.Status != HttpStatusCode.Gone)
                 {
                     failures.Tell(failure.Message);
                 }
 
-                await Task.Delay(isMissing ? s_missingPause : s_pause, time, ending);
+                await Task.Delay(NoteFailure(failure), time, ending);
             }
+        }
+
+        async Task<string> ListAsync()
+        {
+            (List<T> all, string listed) = await api.ListAsync(kind, null, ending);
+            _items = all.Where(isKept).ToImmutableDictionary(one => one.Key, StringComparer.Ordinal);
+            _ = _listed.TrySetResult();
+            onChange();
+            return listed;
         }
 
         void Apply(T one, bool isGone)
         {
+            _version = one.Metadata.ResourceVersion;
             ImmutableDictionary<string, T> before = _items;
             _items = isGone || !isKept(one) ? before.Remove(one.Key) : before.SetItem(one.Key, one);
             if (_items != before)
@@ -61,5 +85,23 @@ internal sealed class Informer<T>(KubeKind<T> kind, Func<T, bool> isKept) where 
                 onChange();
             }
         }
+    }
+
+    // Returns the pause. A broken watch costs the server little, and a failover may wait for its return.
+    private TimeSpan NoteFailure(KubeException failure)
+    {
+        if (failure.Status is null && _version is not null)
+        {
+            return s_pause;
+        }
+
+        if (failure.Status != HttpStatusCode.TooManyRequests)
+        {
+            _version = null;
+        }
+
+        TimeSpan pause = failure.RetryAfter > _backoff ? failure.RetryAfter : _backoff;
+        _backoff = _backoff < s_longestPause ? 2 * _backoff : s_longestPause;
+        return pause;
     }
 }

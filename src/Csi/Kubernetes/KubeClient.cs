@@ -13,6 +13,9 @@ internal sealed class KubeException(HttpStatusCode? status, string message) : Ex
 {
     public HttpStatusCode? Status => status;
 
+    /// <summary>How long the server wants to be left alone.</summary>
+    public TimeSpan RetryAfter { get; init; }
+
     public ExitCode Code => ExitCode.Failure;
 }
 
@@ -197,12 +200,15 @@ internal sealed class KubeClient : IDisposable
     private static StringContent Content(JsonObject json, string type) =>
         new(json.ToJsonString(), new MediaTypeHeaderValue(type));
 
-    private static KubeException Refusal(HttpStatusCode? status, string reply)
+    private static KubeException Refusal(HttpStatusCode? status, string reply, TimeSpan? retryAfter = null)
     {
         JsonNode? problem = reply is ['{', ..] ? JsonNode.Parse(reply) : null;
         return new KubeException(
             status ?? (HttpStatusCode?)(int?)problem?["code"],
-            $"Kubernetes says: {problem?["message"] ?? reply.Trim()}");
+            $"Kubernetes says: {problem?["message"] ?? reply.Trim()}")
+        {
+            RetryAfter = retryAfter ?? TimeSpan.Zero,
+        };
     }
 
     private static async Task<T> GuardAsync<T>(Func<Task<T>> call, CancellationToken ended)
@@ -247,7 +253,8 @@ internal sealed class KubeClient : IDisposable
 
         using (response)
         {
-            throw Refusal(response.StatusCode, await response.Content.ReadAsStringAsync(ended));
+            string reply = await response.Content.ReadAsStringAsync(ended);
+            throw Refusal(response.StatusCode, reply, response.Headers.RetryAfter?.Delta);
         }
     }
 }

@@ -29,7 +29,7 @@ internal sealed record FormatPermit(AdminClient Daemon, string Volume, string Va
         // Only a format that was interrupted may have written. Other data is from an operator, or a source.
         bool isUsed = !found.StartsWith(begun, StringComparison.Ordinal) &&
             await HoldsDataAsync(daemon, volume, ended);
-        await daemon.LabelAsync(volume.Name, Label, isUsed ? "" : own, expected: found, ended);
+        _ = await daemon.LabelAsync(volume.Name, Label, isUsed ? "" : own, expected: found, ended);
         return isUsed ? null : new FormatPermit(daemon, volume.Name, own);
     }
 

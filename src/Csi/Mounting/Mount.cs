@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using Ublk.Uring;
 
 namespace Ublk.Csi.Mounting;
 
@@ -11,6 +12,10 @@ namespace Ublk.Csi.Mounting;
 internal sealed partial record Mount(
     string Target, string Device, string Root, string Type, bool IsReadOnly, bool HasFailed)
 {
+    /// <summary>Whether its filesystem still does what it was mounted for.</summary>
+    public bool Works() =>
+        !HasFailed && PathStatus.DeviceOf(Target) is not null && !PathStatus.IsShutDown(Target);
+
     public static IEnumerable<Mount> All() => File.ReadLines("/proc/self/mountinfo").Select(Parse);
 
     /// <summary>What is mounted at a path, on top; null for nothing.</summary>
@@ -37,6 +42,25 @@ internal sealed partial record Mount(
         while (At(path) is { } mount)
         {
             await programs.RunAsync(["umount", "--no-canonicalize", mount.Target]);
+        }
+    }
+
+    /// <summary>
+    /// Also removes the copies that other containers took when they started with a directory above the path.
+    /// They would keep the device in use, and the kernel drops them only with their mount point.
+    /// </summary>
+    public static async Task RemoveEverywhereAsync(string path, SystemPrograms programs)
+    {
+        await RemoveAsync(path, programs);
+        try
+        {
+            UnixFileMode mode = File.GetUnixFileMode(path);
+            Directory.Delete(path);
+            _ = Directory.CreateDirectory(path, mode);
+        }
+        catch (IOException)
+        {
+            // It is missing, or has somebody's files. If a copy stays, the detach says so.
         }
     }
 

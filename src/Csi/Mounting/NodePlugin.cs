@@ -14,9 +14,10 @@ internal static class NodePlugin
 
     /// <param name="endpoint">The socket of the CSI; null for one in the kubelet's directory.</param>
     /// <param name="kubelet">The directory of the kubelet to register with; null for none.</param>
+    /// <param name="trimSeconds">The time between two trims of a filesystem; 0 for none.</param>
     public static async Task RunAsync(
-        AdminClient daemon, string? endpoint, string? kubelet, ILoggerFactory logs, TimeProvider time,
-        CancellationToken ending)
+        AdminClient daemon, string? endpoint, string? kubelet, long trimSeconds, ILoggerFactory logs,
+        TimeProvider time, CancellationToken ending)
     {
         ILogger log = logs.CreateLogger("qublk");
         endpoint ??= $"{kubelet}/plugins/{DriverNames.Driver}/csi.sock";
@@ -41,8 +42,10 @@ internal static class NodePlugin
                     $"no kubelet has found it in {kubelet}; if that lasts, {KubeletDirectory.GeneralAdvice}");
             }
 
+            await await Task.WhenAny(registration.Refused, node.Trimmer.RunAsync(trimSeconds, ending))
+                .WaitAsync(ending);
             throw new CommandException(ExitCode.Failure,
-                $"the kubelet has refused the driver: {await registration.Refused.WaitAsync(ending)}");
+                $"the kubelet has refused the driver: {await registration.Refused}");
         }
         finally
         {

@@ -39,8 +39,12 @@ internal sealed class NodeService : Protocol.Node.NodeBase
         (_daemon, _node, _time, _programs) = (daemon, node, time, new SystemPrograms(time));
         _kubelet = kubelet;
         _attacher = new VolumeAttacher(daemon, node.Name, time);
-        _stager = new VolumeStager(daemon, _attacher, _programs, log);
+        var checker = new FilesystemChecker(daemon, _programs, log, time);
+        _stager = new VolumeStager(daemon, _attacher, checker, _programs, log);
+        Trimmer = new FilesystemTrimmer(daemon, _stager, _gate, log, time);
     }
+
+    public FilesystemTrimmer Trimmer { get; }
 
     public override Task<NodeGetCapabilitiesResponse> NodeGetCapabilities(
         NodeGetCapabilitiesRequest request, ServerCallContext context) =>
@@ -57,6 +61,7 @@ internal sealed class NodeService : Protocol.Node.NodeBase
         Task.FromResult(new NodeGetInfoResponse
         {
             NodeId = _node.Name,
+            MaxVolumesPerNode = KernelModules.RaiseDeviceLimit(),
             AccessibleTopology = new()
             {
                 Segments =
@@ -271,7 +276,7 @@ internal sealed class NodeService : Protocol.Node.NodeBase
     {
         if (path.Split('/').LastOrDefault(part => Guid.TryParseExact(part, "D", out _)) is { } pod)
         {
-            await _daemon.LabelAsync(volume.Name, DriverNames.FailedPodLabel, pod, expected: null, ended);
+            _ = await _daemon.LabelAsync(volume.Name, DriverNames.FailedPodLabel, pod, expected: null, ended);
         }
 
         return new VolumeCondition

@@ -8,12 +8,16 @@ using Ublk.Uring.Native;
 namespace Ublk.Csi.Mounting;
 
 /// <summary>
-/// Makes a volume usable on this node: attaches, decrypts, formats and mounts it. It keeps no state, so each
-/// call finishes what an interrupted one has begun. One call at a time for a volume.
+/// Makes a volume usable on this node: attaches, decrypts, formats, checks and mounts it. It keeps no state,
+/// so each call finishes what an interrupted one has begun. One call at a time for a volume.
 /// </summary>
 internal sealed class VolumeStager(
-    AdminClient daemon, VolumeAttacher attacher, SystemPrograms programs, ILogger log)
+    AdminClient daemon, VolumeAttacher attacher, FilesystemChecker checker, SystemPrograms programs,
+    ILogger log)
 {
+    // The text of EUCLEAN. Other errors of a mount may come from a wrong type, and a repair would then harm.
+    private const string Damaged = "Structure needs cleaning";
+
     /// <summary>The device that a volume's users get; null if the volume has none on this node.</summary>
     public string? DeviceOf(VolumeView volume)
     {
@@ -35,8 +39,7 @@ internal sealed class VolumeStager(
 
     /// <summary>Whether a mount shows a device, or the filesystem on it, and that still works.</summary>
     public static bool Shows(Mount mount, string device) => PathStatus.BlockDeviceAt(device) is { } number &&
-        (PathStatus.BlockDeviceAt(mount.Target) == number ||
-            (mount.Device == number && !mount.HasFailed && PathStatus.DeviceOf(mount.Target) is not null));
+        (PathStatus.BlockDeviceAt(mount.Target) == number || (mount.Device == number && mount.Works()));
 
     /// <returns>The device that the volume's users get.</returns>
     public async Task<string> StageAsync(
@@ -60,7 +63,7 @@ internal sealed class VolumeStager(
 
     public async Task UnstageAsync(string name, string path, CancellationToken ended)
     {
-        await Mount.RemoveAsync(path, programs);
+        _ = await UnmountAsync(name, path, ended);
         await new LuksMapping(name, programs).CloseAsync();
         await attacher.DetachAsync(name, ended);
     }
@@ -68,6 +71,20 @@ internal sealed class VolumeStager(
     /// <summary>Lets a mounted filesystem fill its device.</summary>
     public Task GrowAsync(Mount mount, string device) => programs.RunAsync(
         mount.Type == VolumeUse.Xfs ? ["xfs_growfs", "-d", mount.Target] : ["resize2fs", device]);
+
+    // Returns the volume if this has counted a failure of its filesystem. The loss of the device is none.
+    private async Task<VolumeView?> UnmountAsync(string name, string path, CancellationToken ended)
+    {
+        string? failed = Mount.At(path) is { } mount && !mount.Works() ? mount.Device : null;
+        await Mount.RemoveEverywhereAsync(path, programs);
+        if (failed is not null && await CsiErrors.FindAsync(daemon.VolumeAsync(name, ended)) is { } volume &&
+            DeviceOf(volume) is { } device && PathStatus.BlockDeviceAt(device) == failed)
+        {
+            return await checker.NoteFailureAsync(volume, ended);
+        }
+
+        return null;
+    }
 
     private async Task<string> PrepareAsync(
         VolumeView volume, string path, VolumeUse use, IReadOnlyDictionary<string, string> secrets,
@@ -91,7 +108,10 @@ internal sealed class VolumeStager(
                 StatusCode.AlreadyExists, $"volume {volume.Name} is staged with {staged.Type} already");
         }
 
-        await Mount.RemoveAsync(path, programs);
+        if (await UnmountAsync(volume.Name, path, ended) is { } noted)
+        {
+            volume = volume with { Labels = noted.Labels };
+        }
 
         // A permit that is claimed and not used would later format what an operator has written meanwhile.
         if (volume.Label(DriverNames.UnformattedLabel) is not null)
@@ -119,6 +139,8 @@ internal sealed class VolumeStager(
 
         if (use.Filesystem is not null)
         {
+            _ = Directory.CreateDirectory(path);
+            await checker.CheckAsync(volume, device, path, use, ended);
             await MountAsync(volume.Name, device, path, use);
         }
 
@@ -149,10 +171,18 @@ internal sealed class VolumeStager(
         // A clone has the UUID of its source, and XFS would refuse it on the same node.
         string[] options =
             [use.Filesystem == VolumeUse.Xfs ? "nouuid" : "errors=remount-ro", .. use.MountFlags];
-        _ = Directory.CreateDirectory(path);
-        await programs.RunAsync(
-            ["mount", "-t", use.Filesystem!, "-o", string.Join(',', options), device, path],
-            secrets: use.MountFlags);
+        try
+        {
+            await programs.RunAsync(
+                ["mount", "-t", use.Filesystem!, "-o", string.Join(',', options), device, path],
+                secrets: use.MountFlags);
+        }
+        catch (RpcException failure) when (failure.Status.Detail.Contains(Damaged, StringComparison.Ordinal))
+        {
+            throw CsiErrors.Fail(StatusCode.FailedPrecondition,
+                $"the filesystem of volume {volume} needs a repair; {FilesystemChecker.AdviceFor(volume)}. " +
+                failure.Status.Detail);
+        }
 
         // The kernel hands out a failed filesystem again as long as an old pod has it mounted.
         Mount mount = Mount.At(path)!;

@@ -176,6 +176,7 @@ internal sealed class ObservedCluster
             PromisedBytes = report?.PromisedBytes,
             Replicas = _replicaCounts.Where(disk => disk.Key.Node == node.Id).Sum(disk => disk.Value),
             MaxReplicas = report?.MaxReplicas,
+            HasDevices = report?.HasDevices,
             Attachments = _attachmentCounts.GetValueOrDefault(node.Id),
             CertificateExpiresAt = report?.CertificateExpiresAt,
             CertificateProblem = report?.CertificateProblem,

@@ -151,6 +151,10 @@ internal static unsafe partial class Libc
     public static partial int Access(string path, int mode);
 
     [LibraryImport(
+        "libc", EntryPoint = "getxattr", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    public static partial nint GetAttributeAt(string path, string name, nint value, nuint size);
+
+    [LibraryImport(
         "libc", EntryPoint = "mkdir", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     public static partial int MakeDirectory(string path, uint mode);
 

@@ -34,6 +34,9 @@ internal sealed class FakeApiServer : IAsyncDisposable
         Add(KubeKind.Leases, "{'metadata': {'name': 'qublk-controller', 'namespace': 'qublk'}}");
     }
 
+    /// <summary>Sees each request first, and returns whether it has answered.</summary>
+    public Func<HttpContext, bool> Intercepts { get; init; } = _ => false;
+
     /// <param name="json">With single quotes.</param>
     public void Add(KubeKind kind, string json)
     {
@@ -79,6 +82,11 @@ internal sealed class FakeApiServer : IAsyncDisposable
 
     private async Task AnswerAsync(HttpContext call)
     {
+        if (Intercepts(call))
+        {
+            return;
+        }
+
         (HttpRequest request, string path) = (call.Request, call.Request.Path.Value!);
         string body = await new StreamReader(request.Body).ReadToEndAsync(call.RequestAborted);
         string reply = "{}";

@@ -1,6 +1,4 @@
 using System.Diagnostics;
-using System.Security.Cryptography;
-using Ublk.Csi.Protocol;
 using Ublk.Testing;
 using Xunit;
 using static Ublk.Tests.Cluster.Containers.CsiCalls;
@@ -63,66 +61,4 @@ public sealed class KubeletDirectoryTests
         _ = host.Start(alpha, Qublk.Command, "csi", "node", "--kubelet", host.Folder);
         await alpha.UntilLoggedAsync($"no kubelet has found it in {host.Folder}");
     });
-
-    private sealed class Kubelet(TestHost host, string root, string socket)
-    {
-        private readonly string _staged = $"{root}/plugins/kubernetes.io/csi/qublk.csi/db/globalmount";
-
-        /// <summary>The second pod must read what the first has written. Returns a refusal.</summary>
-        public async Task<string?> RunTwoPodsAsync()
-        {
-            byte[] written = RandomNumberGenerator.GetBytes(8192);
-            if (await StartPodAsync("first") is { } refusal)
-            {
-                return refusal;
-            }
-
-            await File.WriteAllBytesAsync(FileOf("first"), written);
-            await EndPodAsync("first");
-            Assert.Null(await StartPodAsync("second"));
-            AreSame(
-                written, File.Exists(FileOf("second")) ? await File.ReadAllBytesAsync(FileOf("second")) : []);
-            await EndPodAsync("second");
-            return null;
-        }
-
-        public Task<string?> PublishAsync(string pod, VolumeCapability use)
-        {
-            _ = Directory.CreateDirectory(Path.GetDirectoryName(TargetOf(pod))!);
-            return CallAsync(socket, new NodePublishVolumeRequest
-            {
-                VolumeId = "db", StagingTargetPath = _staged, TargetPath = TargetOf(pod),
-                VolumeCapability = use,
-            });
-        }
-
-        private string TargetOf(string pod) => $"{root}/pods/{pod}/volumes/kubernetes.io~csi/db/mount";
-
-        private string FileOf(string pod) => host.Reach($"{TargetOf(pod)}/file");
-
-        private async Task<string?> StartPodAsync(string pod)
-        {
-            _ = Directory.CreateDirectory(_staged);
-            var stage = new NodeStageVolumeRequest
-            {
-                VolumeId = "db", StagingTargetPath = _staged, VolumeCapability = Files,
-            };
-            string? refusal = await CallAsync(socket, stage) ?? await PublishAsync(pod, Files);
-            if (refusal is null)
-            {
-                // A container engine makes a directory that is missing.
-                _ = Directory.CreateDirectory(TargetOf(pod));
-            }
-
-            return refusal;
-        }
-
-        private async Task EndPodAsync(string pod)
-        {
-            Assert.Null(await CallAsync(
-                socket, new NodeUnpublishVolumeRequest { VolumeId = "db", TargetPath = TargetOf(pod) }));
-            Assert.Null(await CallAsync(
-                socket, new NodeUnstageVolumeRequest { VolumeId = "db", StagingTargetPath = _staged }));
-        }
-    }
 }

@@ -19,6 +19,7 @@ public sealed class FailoverPlanTests
     private readonly List<VolumeView> _volumes = [VolumeOf("v") with { Released = new("a", s_released) }];
     private readonly HashSet<string> _dead = [];
     private readonly List<PersistentVolume> _former = [];
+    private NodeView _other = NodeOf("b", true);
     private bool _isReachable;
     private string? _leader = "b";
 
@@ -86,6 +87,48 @@ public sealed class FailoverPlanTests
             },
         };
         Assert.Contains(obstacle, Assert.Single(Plan()), StringComparison.Ordinal);
+
+        // So their volume is not released in the first place.
+        _volumes[0] = On("a", VolumeOf("v")) with { Failover = FailoverPolicy.Release };
+        Assert.Equal(["pin v"], Plan());
+        _volumes[0] = Pinned();
+        Assert.Empty(Plan());
+        _ = _dead.Add("a");
+        Assert.Contains(obstacle.TrimEnd('w'), Assert.Single(Plan()), StringComparison.Ordinal);
+        _pods[0] = _pods[0] with { Spec = _pods[0].Spec with { NodeName = "b" } };
+        Assert.Equal(["unpin v"], Plan());
+    }
+
+    [Fact]
+    public void APodWithoutAnOwnerDoesNotPinTheVolumeOfOneThatCanMove()
+    {
+        Pod shell = PodOn("a", "shell");
+        _pods.Add(shell with { Metadata = shell.Metadata with { OwnerReferences = null } });
+        _volumes[0] = Pinned();
+        Assert.Equal(["unpin v"], Plan());
+    }
+
+    [Theory]
+    [InlineData(false, false, true, "other", "unlabel b")]
+    [InlineData(true, true, true, "other", "unlabel b")]
+    [InlineData(true, true, true, FailoverPlan.Unschedulable, null)]
+    [InlineData(false, false, false, "other", null)]
+    [InlineData(true, false, false, "other", "label b")]
+    public void OnlyANodeThatCanAttachAttractsPods(
+        bool hasDevices, bool isCordoned, bool isLabelled, string taint, string? expected)
+    {
+        _pods.Clear();
+        _other = _other with
+        {
+            HasDevices = hasDevices, Standing = isCordoned ? NodeStanding.Cordoned : NodeStanding.Active,
+        };
+        _hosts[1] = Host("b", taint);
+        if (!isLabelled)
+        {
+            _ = _hosts[1].Metadata.Labels!.Remove(DriverNames.AttachableKey);
+        }
+
+        Assert.Equal(expected, Plan().SingleOrDefault());
     }
 
     [Theory]
@@ -169,7 +212,12 @@ public sealed class FailoverPlanTests
         new() { Version = "", Nodes = nodes, Volumes = [], Jobs = [] };
 
     private static VolumeView VolumeOf(string name) =>
-        Admin.Samples.Volume() with { Name = name, Attachment = null };
+        Admin.Samples.Volume() with { Name = name, Attachment = null, Failover = FailoverPolicy.Manual };
+
+    private static VolumeView Pinned() => On("a", VolumeOf("v")) with
+    {
+        Labels = new Dictionary<string, string>(StringComparer.Ordinal) { ["qublk.csi/pinned"] = "true" },
+    };
 
     private static VolumeView On(string node, VolumeView volume) => volume with
     {
@@ -183,7 +231,10 @@ public sealed class FailoverPlanTests
         new("Released", null));
 
     private static KubeNode Host(string name, string taint = "other") => new(
-        new(name, Labels: new(StringComparer.Ordinal) { [DriverNames.NodeKey] = name }),
+        new(name, Labels: new(StringComparer.Ordinal)
+        {
+            [DriverNames.NodeKey] = name, [DriverNames.AttachableKey] = "true",
+        }),
         new([new(taint, "NoSchedule")]),
         new(null, [new("Ready", "True")]));
 
@@ -208,7 +259,7 @@ public sealed class FailoverPlanTests
                     new(name), new(new(), new(name == "foreign" ? "other" : DriverNames.Driver, name),
                         new(name, "space"), null),
                     null)).Concat(_former))),
-            ClusterOf([NodeOf("a", _isReachable), NodeOf("b", true)]) with
+            ClusterOf([NodeOf("a", _isReachable), _other]) with
             {
                 Leader = _leader, Volumes = _volumes,
             },
@@ -217,6 +268,9 @@ public sealed class FailoverPlanTests
         [
             .. plan.ToTaint.Select(node => $"taint {node.Name}"),
             .. plan.ToUntaint.Select(node => $"untaint {node.Name}"),
+            .. plan.Pins.Select(pin => $"{(pin.IsSet ? "pin" : "unpin")} {pin.Volume}"),
+            .. plan.Relabellings.Select(
+                one => $"{(one.Obstacle is null ? "label" : "unlabel")} {one.Host.Name}"),
             .. plan.Evictions.Select(
                 one => one.Obstacle ?? $"{(one.IsForced ? "force" : "delete")} {one.Pod.Name}"),
             .. plan.Detachments.Select(one => one.IsShared ? $"unshare {one.Volume} {one.Node}"
