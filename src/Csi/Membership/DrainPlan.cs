@@ -105,11 +105,16 @@ internal sealed class DrainPlan(
 
     private MemberStep HandOver(Member member)
     {
-        if (VolumesOn(member).ToArray() is [var first, ..] volumes)
+        string title = JobRecord.NodeDrainTitle + member.Name;
+        if (VolumesOn(member).Any(HasSpareNode) ||
+            cluster.Jobs.Any(job => job.Title == title && job.Stage == JobStage.Running))
         {
-            return volumes.Any(HasSpareNode)
-                ? WithJob(member, JobRecord.NodeDrainTitle + member.Name, MemberAction.Drain)
-                : new(member, $"no other node can take its replica of volume {first.Name}; add a node");
+            return WithJob(member, title, MemberAction.Drain);
+        }
+
+        if (VolumesOn(member).FirstOrDefault() is { } stuck)
+        {
+            return new(member, $"no other node can take its replica of volume {stuck.Name}; add a node");
         }
 
         if (member.View.IsVoter && !members.Any(one => !one.View.IsVoter && !one.IsAway && !one.IsLeaving))

@@ -113,6 +113,9 @@ public sealed class DrainPlanTests
         Assert.Equal("Drain", Plan('a'));
 
         _volume = VolumeOn("c", quorum: 1);
+        _jobs[0] = _jobs[0] with { Stage = JobStage.Running };
+        Assert.StartsWith("the drain of node a runs", Plan('a'));
+        _jobs.Clear();
         Assert.Equal("Remove", Plan('a'));
         Cordon('b');
         Assert.Equal("", Going());
