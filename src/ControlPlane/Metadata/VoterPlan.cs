@@ -62,7 +62,8 @@ internal static class VoterPlan
                 string[] followers = [.. voters.Where(voter => voter != self)];
                 string? leaving = gone ??
                     Array.Find(followers, voter => watch.IsAbsent(voter) && !isReachable(voter)) ??
-                    (IsDue(state, voters, fit[0], watch) ? Least(state, self, followers, isReachable) : null) ??
+                    (IsDue(state, voters, fit[0], watch)
+                        ? Least(state, self, followers, isReachable) : null) ??
                     Array.Find(followers, voter => MakesWay(state, voters, voter, fit[0], watch));
 
                 // Between the two steps the log depends on the follower that stays.
