@@ -9,6 +9,14 @@ namespace Ublk.Csi.Controllers;
 /// </summary>
 internal sealed class ClaimLabeler(ControllerContext context)
 {
+    /// <summary>
+    /// The chart's schedules wait for this label. A backup right after a volume's creation would hold half a
+    /// filesystem, or fail because the volume is just being attached.
+    /// </summary>
+    public const string Settled = $"{DriverNames.Driver}/settled";
+
+    private static readonly TimeSpan s_firstMount = TimeSpan.FromMinutes(2);
+
     public WorkItem Item => new("the labels of volumes", LabelAsync) { Rest = TimeSpan.FromSeconds(10) };
 
     /// <summary>The labels that a volume should get; null if it needs none.</summary>
@@ -35,13 +43,24 @@ internal sealed class ClaimLabeler(ControllerContext context)
             : spec.Csi!.FsType?.ToLowerInvariant() ?? VolumeUse.Ext4,
     };
 
+    private bool HasJustSettled(VolumeView volume, IEnumerable<PersistentVolume> owners) =>
+        volume.Label(Settled) is null && volume.Label(DriverNames.UnformattedLabel) is null &&
+        owners.Any(one => volume.Attachment?.Device is not null ||
+            context.Time.GetUtcNow() - one.Metadata.CreationTimestamp > s_firstMount);
+
     private async Task LabelAsync(CancellationToken ended)
     {
         IReadOnlyList<VolumeView> volumes = await context.Daemon.CallAsync(VolumeApi.Volumes, ended);
         var owners = context.State.Volumes.Values.ToLookup(one => one.Handle, StringComparer.Ordinal);
         foreach (VolumeView volume in volumes)
         {
-            if (ChangeOf(volume.Labels, owners[volume.Name]) is not { } labels)
+            Dictionary<string, string> labels = ChangeOf(volume.Labels, owners[volume.Name]) ?? [];
+            if (HasJustSettled(volume, owners[volume.Name]))
+            {
+                labels[Settled] = "true";
+            }
+
+            if (labels.Count == 0)
             {
                 continue;
             }

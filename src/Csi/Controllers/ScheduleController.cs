@@ -1,6 +1,5 @@
 using System.Text.Json;
 using Grpc.Core;
-using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Csi.Kubernetes;
 using Ublk.Csi.Provisioning;
@@ -17,7 +16,7 @@ internal sealed record ChartBackups(IClaimRepository? Repository, string Schedul
     /// <summary>Whether a schedule has come from the values, and not from an operator's command.</summary>
     public static bool Owns(NamedSchedule schedule) =>
         schedule.Backups is not null && schedule.Name!.StartsWith(Prefix, StringComparison.Ordinal) &&
-        schedule.Selector?.Split(',')[0] == ClaimLabels.Name;
+        schedule.Selector?.Split(',')[0] == ClaimLabeler.Settled;
 
     /// <summary>Whether a schedule does what is wanted, on whichever node.</summary>
     public static bool Fulfils(NamedSchedule found, NamedSchedule wanted) =>
@@ -39,7 +38,7 @@ internal sealed record ChartBackups(IClaimRepository? Repository, string Schedul
 
     private NamedSchedule Complete(NamedSchedule given) => new()
     {
-        Name = Prefix + given.Name, Selector = $"{ClaimLabels.Name},{given.Selector}".TrimEnd(','),
+        Name = Prefix + given.Name, Selector = $"{ClaimLabeler.Settled},{given.Selector}".TrimEnd(','),
         Backups = Repository?.Complete(CsiErrors.Required(given.Backups, "the settings of a schedule")) ??
             throw CsiErrors.Invalid("the value backup.schedules needs backup.secret"),
     };
