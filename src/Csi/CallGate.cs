@@ -11,7 +11,7 @@ internal sealed class CallGate
 
     public async Task<T> RunAsync<T>(string name, Func<Task<T>> call)
     {
-        Task before;
+        Task before = Task.CompletedTask;
         lock (_lock)
         {
             if (!_busy.Add(name))
@@ -19,7 +19,10 @@ internal sealed class CallGate
                 throw CsiErrors.Fail(StatusCode.Aborted, $"an earlier call for {name} has not ended yet");
             }
 
-            before = _background.Name == name ? _background.Running : Task.CompletedTask;
+            if (_background.Name == name)
+            {
+                before = _background.Running;
+            }
         }
 
         try

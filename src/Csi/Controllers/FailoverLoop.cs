@@ -151,7 +151,7 @@ internal sealed class FailoverLoop(ControllerContext context)
             KubeClient.At(["metadata", "labels", DriverNames.AttachableKey], isFit ? "true" : null), ended);
         (string reason, string text) = isFit ? ("NodeAttachable", "it gets pods with volumes again")
             : ("NodeNotAttachable", $"it gets no pods with volumes, because {change.Obstacle}");
-        await context.Events.TellAsync(KubeKind.Nodes, change.Host, reason, text, ended, isWarning: !isFit);
+        await context.Events.TellAsync(KubeKind.Nodes, change.Host, reason, text, ended, isWarning: false);
     }
 
     private async Task SetTaintAsync(KubeNode node, bool isSet, CancellationToken ended)
@@ -176,7 +176,8 @@ internal sealed class FailoverLoop(ControllerContext context)
 
         string text = eviction.Obstacle is null ? $"{eviction.Cause}; pod {eviction.Pod.Name} is replaced"
             : $"{eviction.Cause}; pod {eviction.Pod.Name} is not replaced, because {eviction.Obstacle}";
-        await context.Events.TellAsync(KubeKind.Pods, eviction.Pod, "VolumeLost", text, ended, isShared: true);
+        await context.Events.TellAsync(
+            KubeKind.Pods, eviction.Pod, "VolumeLost", text, ended, isShared: true);
         foreach (Claim claim in eviction.Pod.Claims()
             .Select(one => context.State.Claims.GetValueOrDefault(one.Key)).OfType<Claim>())
         {

@@ -32,7 +32,6 @@ internal sealed class FailoverPlan
 {
     public const string Taint = $"{DriverNames.Driver}/fenced";
     public const string OutOfService = "node.kubernetes.io/out-of-service";
-    public const string Unschedulable = "node.kubernetes.io/unschedulable";
 
     private const string OptOut = $"{DriverNames.Driver}/failover";
 
@@ -112,7 +111,7 @@ internal sealed class FailoverPlan
                 "one, and restart the daemon",
 
             // A kubelet that restarts needs the label for the pods that it has, so it stays where it can.
-            { Standing: not NodeStanding.Active } when !host.HasTaint(Unschedulable) =>
+            { Standing: not NodeStanding.Active } when !host.IsCordoned =>
                 "qublk has cordoned it; see 'qublk node list'",
             _ => null,
         };

@@ -109,20 +109,20 @@ public sealed class FailoverPlanTests
     }
 
     [Theory]
-    [InlineData(false, false, true, "other", "unlabel b")]
-    [InlineData(true, true, true, "other", "unlabel b")]
-    [InlineData(true, true, true, FailoverPlan.Unschedulable, null)]
-    [InlineData(false, false, false, "other", null)]
-    [InlineData(true, false, false, "other", "label b")]
+    [InlineData(false, false, true, false, "unlabel b")]
+    [InlineData(true, true, true, false, "unlabel b")]
+    [InlineData(true, true, true, true, null)]
+    [InlineData(false, false, false, false, null)]
+    [InlineData(true, false, false, false, "label b")]
     public void OnlyANodeThatCanAttachAttractsPods(
-        bool hasDevices, bool isCordoned, bool isLabelled, string taint, string? expected)
+        bool hasDevices, bool isCordoned, bool isLabelled, bool isUnschedulable, string? expected)
     {
         _pods.Clear();
         _other = _other with
         {
             HasDevices = hasDevices, Standing = isCordoned ? NodeStanding.Cordoned : NodeStanding.Active,
         };
-        _hosts[1] = Host("b", taint);
+        _hosts[1] = Host("b") with { Spec = new([], isUnschedulable) };
         if (!isLabelled)
         {
             _ = _hosts[1].Metadata.Labels!.Remove(DriverNames.AttachableKey);
