@@ -63,7 +63,7 @@ pod() {
 # agent NAME NODE: a privileged pod that sees the node's /var/lib, as those of monitoring do.
 agent() {
     apply <<<"{apiVersion: v1, kind: Pod, metadata: {name: $1}, spec: {nodeName: $2, terminationGracePeriodSeconds: 0,
-        containers: [{name: agent, image: 'localhost/load:latest', imagePullPolicy: Never,
+        hostNetwork: true, containers: [{name: agent, image: 'localhost/load:latest', imagePullPolicy: Never,
             securityContext: {privileged: true}, volumeMounts: [{name: host, mountPath: /host, readOnly: true}]}],
         volumes: [{name: host, hostPath: {path: /var/lib}}]}}"
 }

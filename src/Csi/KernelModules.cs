@@ -30,26 +30,28 @@ internal static class KernelModules
                 log.Said($"the module {module[0]} is not loaded: {status.Detail}");
             }
         }
+
+        RaiseDeviceLimit(log);
     }
 
-    /// <summary>Raises the limit of a module that the host has loaded, and returns it; 0 for none.</summary>
-    public static int RaiseDeviceLimit()
-    {
-        if (!LimitsDevices || !Path.Exists("/dev/ublk-control") || !File.Exists(LimitFile))
-        {
-            return 0;
-        }
+    /// <summary>The most ublk devices that this host can have; 0 if nothing limits them.</summary>
+    public static int DeviceLimit() =>
+        LimitsDevices && Path.Exists("/dev/ublk-control") && File.Exists(LimitFile)
+            ? int.Parse(File.ReadAllText(LimitFile), CultureInfo.InvariantCulture) : 0;
 
-        int limit = int.Parse(File.ReadAllText(LimitFile), CultureInfo.InvariantCulture);
+    // For a module that the host has loaded. Only a pod in the host's network can write to /sys.
+    private static void RaiseDeviceLimit(ILogger log)
+    {
         try
         {
-            File.WriteAllText(LimitFile, $"{Math.Max(limit, WantedDevices)}");
-            return Math.Max(limit, WantedDevices);
+            if (DeviceLimit() is > 0 and < WantedDevices)
+            {
+                File.WriteAllText(LimitFile, $"{WantedDevices}");
+            }
         }
         catch (Exception refused) when (refused is IOException or UnauthorizedAccessException)
         {
-            // Older kernels take the limit only when the module is loaded.
-            return limit;
+            log.Failed($"this host keeps its limit of {DeviceLimit()} ublk devices", refused.Message);
         }
     }
 

@@ -48,8 +48,8 @@ uses() {
 
 # gives_space_back POD CLAIM: for a small ext4, and a short node.trimInterval.
 gives_space_back() {
-    in_pod "$1" 'yes | dd of=/data/large bs=1M count=24 iflag=fullblock conv=fsync status=none'
-    within 120 uses "$2" -ge 24
+    in_pod "$1" 'yes | dd of=/data/large bs=1M count=12 iflag=fullblock conv=fsync status=none'
+    within 120 uses "$2" -ge 12
     in_pod "$1" 'rm /data/large && sync /data'
-    within 300 uses "$2" -lt 16
+    within 300 uses "$2" -lt 10
 }

@@ -61,7 +61,7 @@ internal sealed class NodeService : Protocol.Node.NodeBase
         Task.FromResult(new NodeGetInfoResponse
         {
             NodeId = _node.Name,
-            MaxVolumesPerNode = KernelModules.RaiseDeviceLimit(),
+            MaxVolumesPerNode = KernelModules.DeviceLimit(),
             AccessibleTopology = new()
             {
                 Segments =
