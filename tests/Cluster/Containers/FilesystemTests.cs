@@ -71,6 +71,24 @@ public sealed class FilesystemTests
             int.Parse((await host.DoAsync("du", "-m", image)).Split()[0], CultureInfo.InvariantCulture);
     });
 
+    [Fact]
+    public Task CopiesOfItsMountsDoNotHoldAVolume() => TestHost.RunAsync(1, async (host, cluster) =>
+    {
+        TestNode alpha = cluster.Alpha;
+        Kubelet kubelet = await FillAsync(host, alpha, "ext4");
+        Assert.Null(await kubelet.StartPodAsync(Pod));
+
+        // Any program that waits will do, in a container that no unmount reaches.
+        string[] container = host.Container(alpha, "agent", $"{host.Folder}/kubelet");
+        container[Array.IndexOf(container, "--propagation") + 1] = "private";
+        int agent = host.Start(alpha, container, "csi", "node", "--endpoint", "/tmp/agent.sock").Id;
+        await alpha.UntilLoggedAsync("listens at /tmp/agent.sock");
+        Assert.Contains("globalmount", await File.ReadAllTextAsync($"/proc/{agent}/mounts"));
+        await kubelet.EndPodAsync(Pod);
+        Assert.DoesNotContain("globalmount", await File.ReadAllTextAsync($"/proc/{agent}/mounts"));
+        await ReadAsync(kubelet);
+    });
+
     private static async Task<Kubelet> FillAsync(
         TestHost host, TestNode node, string type, string size = "300M", string trim = "never")
     {
