@@ -32,8 +32,10 @@ internal static class JobWatch
         });
 
     /// <summary>The same, with what --wait waits for after the job is done.</summary>
+    /// <param name="needed">Volumes that must then be in sync, even without --wait.</param>
     public static async Task<int> FollowAsync(
-        this AdminSession session, JobView job, bool? isChanged, Func<CommandWait, Task> settle)
+        this AdminSession session, JobView job, bool? isChanged, Func<CommandWait, Task> settle,
+        params string[] needed)
     {
         using var wait = new CommandWait(session);
         if (wait.IsWaived)
@@ -53,6 +55,11 @@ internal static class JobWatch
         if (job.Stage == JobStage.Failed && !session.Output.IsJson)
         {
             return session.Output.Fail(CodeOf(job), Line(job));
+        }
+
+        foreach (string volume in job.Stage == JobStage.Done ? needed : [])
+        {
+            await session.UntilInSyncAsync(wait, volume);
         }
 
         if (job.Stage == JobStage.Done && wait.IsFull)

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Microsoft.Extensions.Logging;
+using Ublk.Cli.Disk;
 using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
@@ -111,9 +112,10 @@ internal static class CsiCommands
             var formation = new ClusterFormation(
                 parse.GetValue(secret)!, parse.GetValue(node)!, parse.GetValue(address)!,
                 parse.GetValue(domain)!);
+            TimeProvider time = TimeProvider.System;
             return DaemonSupervisor.RunAsync(
-                formation, parse.GetValue(groups) ?? "[]", daemon, logs, TimeProvider.System,
-                HoldOf(parse), ending);
+                formation, parse.GetValue(groups) ?? "[]", PodDisk.OfChart(logs.CreateLogger("qublk"), time),
+                daemon, logs, time, HoldOf(parse), ending);
         });
 
         static Option<string> Required(string name, string value, string help) =>

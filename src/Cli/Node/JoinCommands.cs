@@ -1,8 +1,10 @@
 using System.CommandLine;
 using Ublk.Cli.Backup;
 using Ublk.Cli.Help;
+using Ublk.Cli.Snapshot;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 
@@ -63,8 +65,13 @@ internal sealed class JoinCommands
         var replaces = new Option<string?>("--replaces")
         {
             Description = "Take the place of a node that has lost its disk: its name, failure domain, " +
-                "volumes and replicas, and by default its address",
+                "volumes, replicas and added disks, and by default its address",
             HelpName = "NODE",
+        };
+        var withoutDisks = new Option<bool>("--without-disks")
+        {
+            Description = "With --replaces: give up that node's added disks, and rebuild their replicas in " +
+                "the data directory",
         };
         var witness = new Option<bool>("--witness")
         {
@@ -79,7 +86,8 @@ internal sealed class JoinCommands
                 "node join - --address 10.0.0.3 --witness < token.txt",
             ])
         {
-            token, address, _dataAddress, _name, _domain, replaces, witness, Idempotency.IfNotExists,
+            token, address, _dataAddress, _name, _domain, replaces, withoutDisks, witness,
+            Idempotency.IfNotExists,
         };
         command.Validators.Add(result =>
         {
@@ -92,6 +100,7 @@ internal sealed class JoinCommands
         {
             Token = ReadToken(session, session.Value(token)), Replaces = session.Value(replaces),
             IsWitness = session.Value(witness),
+            WithoutDisks = session.Value(withoutDisks) ? true : null,
         }));
     }
 
@@ -104,7 +113,11 @@ internal sealed class JoinCommands
             if (cluster.Jobs.LastOrDefault(job => job.Title == ReplaceNode.TitleOf(node.Name)) is { } job)
             {
                 await ScheduleNotice.TellAsync(session, node.Name);
-                return await session.FollowAsync(job, isNew, limit => SettleAsync(session, limit, node));
+                TellOfDisks(session.Output, node);
+
+                // A script takes success to mean that it may give up the next host.
+                return await session.FollowAsync(
+                    job, isNew, limit => SettleAsync(session, limit, node), AwaitedVolumesOf(node, cluster));
             }
 
             if (isNew)
@@ -123,12 +136,38 @@ internal sealed class JoinCommands
             await TwoNodeNotice.TellAsync(session);
         }
 
+        FullCopyNotice.Tell(session.Output, isNew && !node.IsWitness ? node.AllDisks() : []);
         return session.Answer(isNew, node, AdminJson.Default.NodeView, (view, output) => output.Say(
             $"{view.Name} ({view.Address}) is " + (isNew && request.Token is null
                 ? "the first node of a new cluster; to add nodes, create a token with 'qublk token create'"
                 : $"node {view.Id} of the cluster{(isNew ? "" : " already")}" +
                 (view.IsWitness ? ", as a witness" : ""))));
     }
+
+    private static void TellOfDisks(Output output, NodeView node)
+    {
+        DiskView[] awaited = [.. node.AllDisks().Where(disk => disk.AwaitsAdoption == true)];
+        foreach (DiskView disk in awaited)
+        {
+            output.Remark(
+                $"qublk: disk {disk.Name} has {Phrase.Count(disk.Replicas, "replica")}; mount it, then " +
+                $"run: {OperatorCommand.AddDisk(disk).Line}");
+            output.Remark("qublk: if it is lost, add a new disk under another name, then run: " +
+                $"qublk disk drain {disk.Name}");
+        }
+
+        if (awaited.Any(disk => disk.Replicas > 0))
+        {
+            output.Remark("qublk: do that now; the replacement goes on without this command");
+        }
+    }
+
+    private static string[] AwaitedVolumesOf(NodeView node, ClusterView cluster) =>
+    [
+        .. cluster.Volumes.Where(volume => volume.Replicas.Any(one => one.Node == node.Name &&
+            one.Disk is { } disk && node.DiskOf(disk)?.AwaitsAdoption == true))
+            .Select(volume => volume.Name),
+    ];
 
     private static async Task<NodeView> SettleAsync(AdminSession session, CommandWait wait, NodeView node)
     {

@@ -19,8 +19,8 @@ internal static class DaemonSupervisor
     /// <summary>Returns when the daemon was stopped, or must begin anew.</summary>
     /// <exception cref="CommandException">It has failed in a way that no restart can mend.</exception>
     public static async Task RunAsync(
-        ClusterFormation formation, string groups, AdminClient daemon, ILoggerFactory logs, TimeProvider time,
-        DaemonHold hold, CancellationToken ending)
+        ClusterFormation formation, string groups, IPodDisk? file, AdminClient daemon, ILoggerFactory logs,
+        TimeProvider time, DaemonHold hold, CancellationToken ending)
     {
         using var api = new KubeClient();
         ILogger log = logs.CreateLogger("qublk");
@@ -28,9 +28,20 @@ internal static class DaemonSupervisor
         NodeGroup group = await NodeGroup.FindAsync(groups, formation.Host, api, log, time, ending);
         group.ExportSettings();
         File.Delete(PodFiles.SlowRestart);
-        PodFiles.SetAsideIfRemoved(time.GetUtcNow());
+
+        // In any group, because a file from earlier may still have replicas.
+        string? pool = file is null ? null : await file.MountAsync();
+        PodFiles.SetAsideIfRemoved(PodFiles.Data, pool, time.GetUtcNow());
         using var stopping = new CancellationTokenSource();
         Task serving = ServeAsync(hold, log, time, stopping.Token);
+        Task adding = Task.CompletedTask;
+        if (file is not null && group.UseDataDir != false)
+        {
+            // Otherwise the group would bring back the disk that the file replaces.
+            group = group with { UseDataDir = null };
+            adding = file.AddAsync(daemon, stopping.Token);
+        }
+
         Task forming = formation.RunAsync(daemon, api, group, log, time, ending);
         Task first = await Task.WhenAny(serving, forming);
         if (ending.IsCancellationRequested)
@@ -39,11 +50,12 @@ internal static class DaemonSupervisor
         }
 
         await stopping.CancelAsync();
+        await adding.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await serving;
         await first;
         if (forming.IsCompletedSuccessfully)
         {
-            PodFiles.MarkRemoved();
+            PodFiles.MarkRemoved(PodFiles.Data);
             log.Said("this node was removed from the cluster, and joins as a new one after a restart");
         }
     }

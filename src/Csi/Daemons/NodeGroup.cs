@@ -74,7 +74,8 @@ internal sealed record NodeGroup(
             try
             {
                 ClusterView cluster = await daemon.CallAsync(ClusterApi.Status, ending);
-                if (cluster.Nodes.FirstOrDefault(one => one.Name == cluster.Node) is { } node)
+                if (cluster.Leader is not null &&
+                    cluster.Nodes.FirstOrDefault(one => one.Name == cluster.Node) is { } node)
                 {
                     // Each is tried, also if another one fails.
                     await Task.WhenAll([
@@ -131,7 +132,7 @@ internal sealed record NodeGroup(
     private async Task SetDataDirAsync(AdminClient daemon, NodeView node, CancellationToken ended)
     {
         DiskView? data = node.DiskOf(DiskRecord.FirstName);
-        if (UseDataDir == true && data is not { IsDraining: false })
+        if (UseDataDir == true && data is null)
         {
             _ = await daemon.CallAsync(DiskApi.AddDisk, new() { Path = PodFiles.Data }, ended);
         }

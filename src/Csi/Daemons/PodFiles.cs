@@ -12,32 +12,51 @@ internal static class PodFiles
     /// <summary>While it exists, a stopping daemon asks the cluster for more time to return.</summary>
     public static string SlowRestart => Path.Combine("/run/qublk", Heartbeat.SlowRestartFile);
 
-    private static string Pending => Path.Combine(Data, NodeDirectory.RemovedFolder, "pending");
-
     /// <summary>Has the next start begin with an empty data directory.</summary>
-    public static void MarkRemoved()
+    public static void MarkRemoved(string data)
     {
-        _ = Directory.CreateDirectory(Pending);
-        DurableFile.SyncDirectory(Path.GetDirectoryName(Pending)!);
+        _ = Directory.CreateDirectory(PendingIn(data));
+        DurableFile.SyncDirectory(Path.Combine(data, NodeDirectory.RemovedFolder));
+        DurableFile.SyncDirectory(data);
     }
 
     /// <summary>Moves a removed node's files aside, also after an interruption. It deletes nothing.</summary>
-    public static void SetAsideIfRemoved(DateTimeOffset now)
+    /// <param name="pool">Where the disk in a file is mounted; null for none.</param>
+    public static void SetAsideIfRemoved(string data, string? pool, DateTimeOffset now)
     {
-        if (!Directory.Exists(Pending))
+        if (!Directory.Exists(PendingIn(data)))
         {
             return;
         }
 
-        foreach (string entry in Directory.GetFileSystemEntries(Data)
-            .Where(one => Path.GetFileName(one) is not (NodeDirectory.RemovedFolder or "lost+found")))
+        // The data directory comes last, because it has the mark.
+        if (pool is not null && EntriesOf(pool).Length > 0)
         {
-            Directory.Move(entry, Path.Combine(Pending, Path.GetFileName(entry)));
+            MarkRemoved(pool);
+            SetAside(pool, now);
         }
 
-        string removed = Path.GetDirectoryName(Pending)!;
-        DurableFile.SyncDirectory(Data);
-        Directory.Move(Pending, Path.Combine(removed, $"{now.UtcDateTime:yyyyMMdd-HHmmss}"));
+        SetAside(data, now);
+    }
+
+    private static string PendingIn(string root) =>
+        Path.Combine(root, NodeDirectory.RemovedFolder, "pending");
+
+    private static string[] EntriesOf(string root) => Array.FindAll(
+        Directory.GetFileSystemEntries(root),
+        one => Path.GetFileName(one) is not (NodeDirectory.RemovedFolder or "lost+found"));
+
+    private static void SetAside(string root, DateTimeOffset now)
+    {
+        string pending = PendingIn(root), removed = Path.GetDirectoryName(pending)!;
+        foreach (string entry in EntriesOf(root))
+        {
+            Directory.Move(entry, Path.Combine(pending, Path.GetFileName(entry)));
+        }
+
+        DurableFile.SyncDirectory(pending);
+        DurableFile.SyncDirectory(root);
+        Directory.Move(pending, Path.Combine(removed, $"{now.UtcDateTime:yyyyMMdd-HHmmss}"));
         DurableFile.SyncDirectory(removed);
     }
 }

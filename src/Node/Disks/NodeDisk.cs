@@ -15,7 +15,8 @@ internal sealed record DiskHealth(DiskState State, string? Problem = null);
 /// </summary>
 /// <param name="folder">The directory of its replicas.</param>
 /// <param name="isFirst">Whether it is the data directory, without which the node cannot work anyway.</param>
-internal sealed class NodeDisk(string name, string folder, bool isFirst, bool isPaced, TimeProvider time)
+internal sealed class NodeDisk(
+    string name, string folder, bool isFirst, Contention contention, TimeProvider time)
 {
     // As many as a replica has: a filesystem may have just one inode left.
     private const int TrialFiles = 3;
@@ -35,7 +36,7 @@ internal sealed class NodeDisk(string name, string folder, bool isFirst, bool is
     private volatile DiskSurvey _last = DiskSurvey.Empty;
     private volatile Reading? _read;
     private volatile Pending? _check, _change, _lateSurvey;
-    private volatile string? _filesystem;
+    private volatile ReflinkSupport? _reflinks;
 
     public string Name => name;
 
@@ -45,13 +46,15 @@ internal sealed class NodeDisk(string name, string folder, bool isFirst, bool is
     public required Func<long, long> KeptFreeOf { get; init; }
 
     /// <summary>Lets the bulk writes to it yield to the commits of its replicas.</summary>
-    public Contention Contention { get; } = new(isPaced);
+    public Contention Contention => contention;
 
     /// <summary>Lets other work on it yield likewise.</summary>
     public BackgroundPace Background => new(Contention, time);
 
-    /// <summary>Whether its kind of filesystem never shares blocks; false before the first survey.</summary>
-    public bool LacksReflinks => _filesystem is "ext2" or "ext3" or "ext4" or "f2fs" or "tmpfs";
+    /// <summary>Null until a survey has found out.</summary>
+    public ReflinkSupport? Reflinks => _reflinks;
+
+    public bool LacksReflinks => _reflinks is { HasReflinks: false };
 
     public bool IsHung => Outlasts(_check, s_hangLimit) || Outlasts(_lateSurvey, s_hangLimit);
 
@@ -140,7 +143,7 @@ internal sealed class NodeDisk(string name, string folder, bool isFirst, bool is
         try
         {
             DiskSurvey survey = isBrief ? RecentSurvey() : Read();
-            _filesystem ??= new DriveInfo(folder).DriveFormat;
+            _reflinks ??= ReflinkSupport.Probe(Path.GetDirectoryName(folder)!, folder);
             return survey;
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
@@ -171,7 +174,8 @@ internal sealed class NodeDisk(string name, string folder, bool isFirst, bool is
         }
         catch (DirectoryNotFoundException)
         {
-            return new(DiskState.Missing, $"{folder} does not exist; is its disk mounted?");
+            return new(DiskState.Missing, BootTable.LockAt(Path.GetDirectoryName(folder)!) ??
+                $"{folder} does not exist; is its disk mounted?");
         }
         catch (UnauthorizedAccessException refusal)
         {

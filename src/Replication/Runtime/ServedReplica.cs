@@ -125,14 +125,24 @@ public sealed class ServedReplica : IReplicaOwner
     public Task<ReplicaCut> CutAsync(StreamPoint after, string sidePath, long roomBytes) =>
         ReplicaCut.BeginAsync(_loop, Replica, after, sidePath, roomBytes);
 
-    /// <summary>Whether it is open, and its image may share blocks with other files. Any thread.</summary>
-    public bool MayShareBlocks => Replica.Driver?.MayShareBlocks == true;
-
     /// <summary>Counts its I/O. Any thread.</summary>
     public DiskMeter Meter => Replica.Meter;
 
     /// <summary>Subjects its image I/O to a drill's fault, until that ends. Any thread.</summary>
     public void Impair(DiskImpairment impairment) => Replica.Impairment = impairment;
+
+    /// <summary>Opens its files at another path from now on, as after a disk that was pulled.</summary>
+    public void MoveTo(string image)
+    {
+        if (!Replica.IsHeld)
+        {
+            Turn.Begin();
+            Replica.Lose(hasFailed: true, $"{Image} has moved");
+            Replica.Image = image;
+            Replica.Hurry();
+            Turn.End();
+        }
+    }
 
     /// <summary>Its state, for diagnosing a failure.</summary>
     public string Describe() => Replica.Driver?.Describe() ?? $"closed: {Problem}";

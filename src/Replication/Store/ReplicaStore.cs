@@ -117,6 +117,18 @@ public static class ReplicaStore
         guard.Stamp();
     }
 
+    /// <summary>Whether an image is another file than the one that was last opened or accepted.</summary>
+    public static bool IsCopy(string image)
+    {
+        if (TryReadSuperblock(image) is not { } superblock)
+        {
+            return false;
+        }
+
+        using var stamped = new StampedImage(image, superblock.Identity.Incarnation, FileAccess.Read);
+        return stamped.Load() is { } stored && stored.Image != stamped.Found.Image;
+    }
+
     /// <summary>The replica's superblock; null if it cannot be read.</summary>
     public static Superblock? TryReadSuperblock(string image)
     {
@@ -179,6 +191,12 @@ public static class ReplicaStore
 
         // The volume may have grown since its format.
         trust = live?.Page.TrustOf(incarnation, boot, state.Versions.Regions) ?? LivePageTrust.Absent;
+        if (trust == LivePageTrust.Trusted && state.Boot != boot && state.Boot != default)
+        {
+            // The disk has been in another host since, whose writes this page does not know.
+            trust = LivePageTrust.OtherBoot;
+        }
+
         LiveProgress progress = live?.Page.Progress() ?? new LiveProgress(default, []);
         (LiveProgress claim, bool mustBeVoided) = ClaimOf(state, trust, progress);
         findings.AddRange(recovery.Findings);

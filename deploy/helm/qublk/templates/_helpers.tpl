@@ -63,7 +63,12 @@ subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.root.Releas
 {{- end }}
 
 {{- define "qublk.daemonPod" -}}
+{{- $file := .Values.daemon.diskFile | default dict -}}
 {{- $disks := .Values.daemon.disks | default list }}
+{{- $data := printf "%s/" (clean .Values.daemon.dataDir) }}
+{{- if and $file.size (hasPrefix $data (printf "%s/" ($file.dir | default "/var/lib/qublk-disks" | clean))) }}
+{{- fail "daemon.diskFile.dir must be outside daemon.dataDir" }}
+{{- end }}
 {{- range .Values.daemon.groups }}
 {{- range .disks }}{{ $disks = append $disks .path | uniq }}{{ end }}
 {{- end -}}
@@ -99,6 +104,9 @@ containers:
       {{- if .Values.monitoring.serviceMonitor }}
       - {name: QUBLK_WEB, value: $(QUBLK_ADDRESS)}
       {{- end }}
+      {{- if $file.size }}
+      - {name: DISK_FILE_SIZE, value: {{ quote $file.size }}}
+      {{- end }}
       {{- range $name, $value := .Values.daemon.settings }}
       - {name: QUBLK_{{ $name | upper | replace "-" "_" }}, value: {{ toString $value | quote }}}
       {{- end }}
@@ -112,6 +120,9 @@ containers:
     volumeMounts:
       - {name: run, mountPath: /run/qublk}
       - {name: data, mountPath: /var/lib/qublk}
+      {{- if $file.size }}
+      - {name: disk-file, mountPath: /var/lib/qublk-disks}
+      {{- end }}
       - {name: dev, mountPath: /dev}
       - {name: modules, mountPath: /lib/modules, readOnly: true}
       {{- range $index, $path := $disks }}
@@ -124,6 +135,9 @@ containers:
 volumes:
   - {name: run, hostPath: {path: {{ quote .Values.runDir }}, type: DirectoryOrCreate}}
   - {name: data, hostPath: {path: {{ quote .Values.daemon.dataDir }}, type: DirectoryOrCreate}}
+  {{- if $file.size }}
+  - {name: disk-file, hostPath: {path: {{ $file.dir | default "/var/lib/qublk-disks" | quote }}, type: DirectoryOrCreate}}
+  {{- end }}
   - {name: dev, hostPath: {path: /dev}}
   - {name: modules, hostPath: {path: {{ quote .Values.daemon.modulesDir }}}}
   {{- with (.Values.backup).secret }}

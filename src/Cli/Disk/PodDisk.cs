@@ -1,0 +1,95 @@
+using Microsoft.Extensions.Logging;
+using Ublk.Common;
+using Ublk.ControlPlane.Client;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Csi;
+using Ublk.Csi.Daemons;
+
+namespace Ublk.Cli.Disk;
+
+/// <summary>The chart's disk in a file. Its mount ends with the container, so each one mounts it.</summary>
+internal sealed class PodDisk(string size, ILogger log, TimeProvider time) : IPodDisk
+{
+    public const string FilePath = $"{DiskSetup.MountRoot}/{Name}.img";
+
+    private const string Name = "pool";
+
+    private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_rest = TimeSpan.FromMinutes(1);
+
+    // A variable, so that a command which an operator runs in the pod sees it too.
+    private static string? Size => Environment.GetEnvironmentVariable("DISK_FILE_SIZE");
+
+    public static bool IsMountedAtStart(string path, DiskLayout layout) =>
+        Size is not null && path == FilePath && layout is { MountAt: null, IsEncrypted: false };
+
+    /// <summary>Null if the chart asks for none.</summary>
+    public static PodDisk? OfChart(ILogger log, TimeProvider time) =>
+        Size is { } size ? new(size, log, time) : null;
+
+    // After a failure the daemon still serves volumes, and shows the disk as missing.
+    public async Task<string?> MountAsync()
+    {
+        try
+        {
+            if (File.Exists(FilePath))
+            {
+                return await new DiskSetup(FilePath, new(null, null, IsEncrypted: false, null), new(time))
+                    .MountAsync(Name);
+            }
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+        {
+            log.Said($"{FilePath} cannot be mounted: {failure.Message}");
+        }
+
+        return null;
+    }
+
+    public async Task AddAsync(AdminClient daemon, CancellationToken ending)
+    {
+        string[] command =
+            ["disk", "add", FilePath, "--size", size, "--replaces", DiskRecord.FirstName, "--no-wait"];
+        for (TimeSpan pause = s_pause; ; pause = pause < s_rest ? pause * 2 : pause)
+        {
+            // The command would end an operator's drain.
+            if ((await OwnNodeAsync(daemon, ending)).DiskOf(Name) is { IsDraining: true })
+            {
+                return;
+            }
+
+            ChildResult result = await OwnProgram.StartOf(command)
+                .RunAsync(default, ChildProcess.AllOutput, Timeout.InfiniteTimeSpan, time, ending);
+            if (result.ExitCode == 0)
+            {
+                return;
+            }
+
+            log.Said($"the disk of daemon.diskFile is not ready: {result.Error.Trim()}");
+            await Task.Delay(pause, time, ending);
+        }
+    }
+
+    // Without a leader, the daemon shows what it knew before its restart.
+    private async Task<NodeView> OwnNodeAsync(AdminClient daemon, CancellationToken ending)
+    {
+        var failures = new FailureLog(log, "the disk of daemon.diskFile waits");
+        while (true)
+        {
+            await Task.Delay(s_pause, time, ending);
+            try
+            {
+                if (await daemon.CallAsync(ClusterApi.Status, ending) is { Leader: not null } cluster &&
+                    cluster.Nodes.FirstOrDefault(one => one.Name == cluster.Node) is { } node)
+                {
+                    return node;
+                }
+            }
+            catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+            {
+                failures.Tell(failure.Message);
+            }
+        }
+    }
+}
