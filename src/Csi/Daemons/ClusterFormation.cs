@@ -34,7 +34,7 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
     /// Whether a node has been removed. Nobody answers such a node, so only the Secret can tell it.
     /// </summary>
     public static bool IsRemoved(ClusterView own, Secret secret) =>
-        own is { Leader: null, Node: { } name } && secret.Text(Cluster) == own.Cluster &&
+        own is { Leader: null, Node: { } name, Nodes.Count: > 0 } && secret.Text(Cluster) == own.Cluster &&
         secret.Text(Members)?.Split(' ') is [var first, .. var names] && !names.Contains(name) &&
         ulong.TryParse(first, null, out ulong revision) &&
         (revision >= own.Revision || own.Nodes.All(node => node.Name != name));

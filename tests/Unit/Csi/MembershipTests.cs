@@ -44,6 +44,36 @@ public sealed class MembershipTests
             ["cluster"] = Encoding.UTF8.GetBytes(cluster), ["members"] = Encoding.UTF8.GetBytes(members),
         });
         Assert.Equal(isRemoved, ClusterFormation.IsRemoved(own, secret));
+
+        // A node that has no metadata yet cannot tell whether the list is older than its join.
+        Assert.False(ClusterFormation.IsRemoved(own with { Nodes = [], Revision = 0 }, secret));
+    }
+
+    [Fact]
+    public void ARemovedNodeSetsItsFilesAsideOnceAlsoInItsDiskFile()
+    {
+        DirectoryInfo root = Directory.CreateTempSubdirectory();
+        try
+        {
+            string data = root.CreateSubdirectory("a").FullName, pool = root.CreateSubdirectory("b").FullName;
+            PodFiles.MarkRemoved(data);
+            foreach (string text in (string[])["old", "new"])
+            {
+                File.WriteAllText($"{data}/file", text);
+                File.WriteAllText($"{pool}/file", text);
+                PodFiles.SetAsideIfRemoved(data, pool, DateTimeOffset.UnixEpoch);
+            }
+
+            foreach (string disk in (string[])[data, pool])
+            {
+                Assert.Equal("old", File.ReadAllText($"{disk}/removed/19700101-000000/file"));
+                Assert.Equal("new", File.ReadAllText($"{disk}/file"));
+            }
+        }
+        finally
+        {
+            root.Delete(recursive: true);
+        }
     }
 
     [Theory]
