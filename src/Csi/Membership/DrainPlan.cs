@@ -169,7 +169,8 @@ internal sealed class DrainPlan(
 
     private bool HasSpareNode(VolumeView volume) => members.Any(one =>
         one is { IsAway: false, View: { Standing: NodeStanding.Active, IsWitness: false } } &&
-        one.View.AllDisks().Count > 0 && volume.Replicas.All(had => had.Node != one.Name || !had.IsWanted()));
+        one.View.AllDisks().Any(disk => !disk.IsDraining) &&
+        volume.Replicas.All(had => had.Node != one.Name || !had.IsWanted()));
 
     private string? MajorityObstacle(Member member)
     {
@@ -182,7 +183,8 @@ internal sealed class DrainPlan(
         }
 
         return "the metadata would lose its majority, because " +
-            (away.Length > 0 ? Phrase.And(away.Select(WhyUnfit)) : "it has fewer than three voters");
+            (away.Length > 0 ? Phrase.And(away.Select(WhyUnfit))
+                : "it has fewer than three voters; add nodes, or set the chart's drainGuard=false");
     }
 
     // Of any volume, because a replica that has just left this node hands its snapshots over afterwards.

@@ -133,6 +133,30 @@ public sealed class DrainPlanTests
     }
 
     [Fact]
+    public void ANodeWhoseDisksDrainIsNoSpare()
+    {
+        Cordon('a');
+        _members['a'] = _members['a'] with { IsLeaving = true };
+        _members['d'] = _members['d'] with
+        {
+            View = _members['d'].View with
+            {
+                Disks = [new() { Node = "d", Name = "data", IsDraining = true }],
+            },
+        };
+        Assert.EndsWith("add a node", Plan('a'));
+    }
+
+    [Fact]
+    public void TheOnlyVoterIsToldTheWayOut()
+    {
+        Assert.True(_members.Remove('b') && _members.Remove('c'));
+        _volume = VolumeOn("d", quorum: 1);
+        Cordon('a');
+        Assert.EndsWith("drainGuard=false", Plan('a'));
+    }
+
+    [Fact]
     public void AnOperatorsCordonIsNotUndone()
     {
         Cordon('a');
