@@ -12,8 +12,8 @@ internal sealed class DaemonHold(string socket, TimeProvider time)
     private static readonly TimeSpan s_stopLimit = TimeSpan.FromMinutes(2);
 
     // The command makes the first. The supervisor has the second while it runs no daemon for that reason.
-    private readonly string _asked = Path.Combine(Path.GetDirectoryName(socket)!, "hold");
-    private readonly string _granted = Path.Combine(Path.GetDirectoryName(socket)!, "held");
+    private readonly string _asked = Path.Combine(Path.GetDirectoryName(socket)!, "stop-asked");
+    private readonly string _granted = Path.Combine(Path.GetDirectoryName(socket)!, "stopped");
 
     public bool IsAsked => File.Exists(_asked);
 
