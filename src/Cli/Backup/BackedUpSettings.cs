@@ -1,7 +1,9 @@
 using System.Text.Json.Nodes;
 using Ublk.Cli.Apply;
 using Ublk.Cli.Volume;
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Csi;
 
 namespace Ublk.Cli.Backup;
 
@@ -9,6 +11,11 @@ namespace Ublk.Cli.Backup;
 internal static class BackedUpSettings
 {
     private const string Label = "label";
+
+    // A copy is not the original's claim, whose namespace could otherwise restore all that is written to the
+    // copy. An order to repair was meant for the original too.
+    private static readonly string[] s_notInherited =
+        [ClaimLabels.Namespace, ClaimLabels.Name, DriverNames.RepairLabel];
 
     public static IReadOnlyList<string> Of(VolumeView volume) =>
     [
@@ -25,7 +32,7 @@ internal static class BackedUpSettings
         var (json, labels) = (new JsonObject { [VolumeKeys.Name] = wanted.Name }, new JsonObject());
         foreach (string[] words in lines.Select(line => line.Split(' ')))
         {
-            if (words is [Label, var key, var text])
+            if (words is [Label, var key, var text] && !s_notInherited.Contains(key))
             {
                 labels[key] = text;
             }

@@ -1,5 +1,7 @@
 using Grpc.Core;
 using Ublk.Backups.Age;
+using Ublk.Cli.Apply;
+using Ublk.Cli.Backup;
 using Ublk.Cli.Csi;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
@@ -58,6 +60,15 @@ public sealed class ClaimBackupTests
         await File.WriteAllBytesAsync($"{store.Root}/backups/{old}", new byte[500]);
         Assert.EndsWith($"{old} and {later}",
             await RefusalOfAsync(FindAsync(store, "shop", "db")), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void ACopyThatAnOperatorRestoresBelongsToNoClaim()
+    {
+        string[] labels = ["namespace shop", "claim db", "repair yes", "encryption luks2"];
+        VolumeSpec copy = BackedUpSettings.Under(
+            new VolumeSpec { Name = "copy" }, [.. labels.Select(label => $"label qublk.csi/{label}")]);
+        Assert.Equal(DriverNames.EncryptionLabel, Assert.Single(copy.Labels).Key);
     }
 
     [Theory]
