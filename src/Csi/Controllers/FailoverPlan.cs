@@ -60,7 +60,7 @@ internal sealed class FailoverPlan
             ILookup<string?, Pod> users = state.Volumes.Values
                 .SelectMany(state.UsersOf, (volume, pod) => (volume.Handle, pod))
                 .ToLookup(use => use.Handle, use => use.pod, StringComparer.Ordinal);
-            Pins = [.. cluster.Volumes.Select(volume => PinOf(volume, users[volume.Name])).OfType<Pin>()];
+            Pins = [.. cluster.Volumes.Select(volume => PinOf(volume, users)).OfType<Pin>()];
             Relabellings = [.. cluster.Nodes.Select(RelabellingOf).OfType<Relabelling>()];
         }
     }
@@ -120,19 +120,24 @@ internal sealed class FailoverPlan
     }
 
     // A release that no new pod follows would only turn a pause of the old pod's I/O into errors.
-    private Pin? PinOf(VolumeView volume, IEnumerable<Pod> users)
+    private Pin? PinOf(VolumeView volume, ILookup<string?, Pod> users)
     {
-        Pod[] here = [.. users.Where(pod => volume is { Sharing: null, Attachment.Node: var node } &&
-            _state.Nodes.GetValueOrDefault(pod.Spec.NodeName ?? "")?.StorageName == node)];
-        if (here.Any(pod => pod.Annotation(OptOut) == "false") || (here.Length > 0 && here.All(Stays)))
+        if (IsOptedOut(volume) || (PodsAt(volume) is [_, ..] here && here.All(Stays)))
         {
             return volume.Failover == FailoverPolicy.Release ? new Pin(volume.Name, IsSet: true) : null;
         }
 
         return IsPinned(volume) ? new Pin(volume.Name, IsSet: false) : null;
 
-        bool Stays(Pod pod) => ObstacleOf(pod, isForced: true, held: null) is not null ||
-            VolumesOf(pod).Any(one => one.Failover == FailoverPolicy.Manual && !IsPinned(one));
+        Pod[] PodsAt(VolumeView one) =>
+            [.. users[one.Name].Where(pod => one is { Sharing: null, Attachment.Node: var node } &&
+                _state.Nodes.GetValueOrDefault(pod.Spec.NodeName ?? "")?.StorageName == node)];
+
+        bool IsOptedOut(VolumeView one) => PodsAt(one).Any(pod => pod.Annotation(OptOut) == "false");
+
+        // A pin is no reason by itself, or two volumes of a pod would keep each other pinned.
+        bool Stays(Pod pod) => ObstacleOf(pod, isForced: true, held: null) is not null || VolumesOf(pod)
+            .Any(one => IsOptedOut(one) || (one.Failover == FailoverPolicy.Manual && !IsPinned(one)));
     }
 
     private Eviction? EvictionOf(Pod pod)

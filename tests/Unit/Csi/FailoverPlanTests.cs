@@ -108,6 +108,22 @@ public sealed class FailoverPlanTests
         Assert.Equal(["unpin v"], Plan());
     }
 
+    [Fact]
+    public void APodThatANeighbourHoldsBackKeepsItsOtherVolumesToo()
+    {
+        Pod neighbour = PodOn("a", "neighbour");
+        Dictionary<string, string> optOut = new(StringComparer.Ordinal) { ["qublk.csi/failover"] = "false" };
+        _pods[0] = _pods[0] with { Spec = new("a", [new("data", new("v")), new("more", new("w"))]) };
+        _pods.Add(neighbour with { Metadata = neighbour.Metadata with { Annotations = optOut } });
+        _volumes[0] = Pinned();
+        _volumes.Add(On("a", VolumeOf("w")) with { Failover = FailoverPolicy.Release });
+        Assert.Equal(["pin w"], Plan());
+
+        _volumes[1] = Pinned() with { Name = "w" };
+        _pods.RemoveAt(1);
+        Assert.Equal(["unpin v", "unpin w"], Plan());
+    }
+
     [Theory]
     [InlineData(false, false, true, false, "unlabel b")]
     [InlineData(true, true, true, false, "unlabel b")]
