@@ -83,7 +83,8 @@ internal sealed class FilesystemChecker(
     private static string WordsOf(ChildResult result) => string.Join(' ', result.LastLines(4));
 
     // This reads the whole filesystem only if the kernel has recorded an error. If e2fsck cannot judge it,
-    // the mount decides, as in Kubernetes' mount-utils.
+    // the mount decides, as in Kubernetes' mount-utils. Exit code 12 is such a case: it also stands for
+    // features that are too new for this e2fsck.
     private async Task PreenAsync(string volume, string device)
     {
         ChildResult result = await programs.TryAsync(["e2fsck", "-p", device]);
@@ -137,7 +138,8 @@ internal sealed class FilesystemChecker(
         if (result.ExitCode > (isXfs ? 0 : Corrected))
         {
             throw Refusal(volume,
-                $"could not be repaired; restore it from a backup. {command[0]} says: {WordsOf(result)}");
+                "could not be repaired; if the volume was unavailable or memory was short, order the " +
+                $"repair again, and otherwise restore a backup. {command[0]} says: {WordsOf(result)}");
         }
     }
 }
