@@ -25,7 +25,8 @@ internal sealed class DiskFile(string path, DiskPrograms programs)
 
     /// <summary>Refuses a size that the host's filesystem cannot guarantee.</summary>
     /// <param name="disks">The disks whose promises to their replicas must hold.</param>
-    public void RequireSpace(long sizeBytes, IEnumerable<DiskView> disks)
+    /// <param name="replaced">The one of them whose promises the file takes over.</param>
+    public void RequireSpace(long sizeBytes, IEnumerable<DiskView> disks, DiskView? replaced)
     {
         if (FileFacts.At(path)?.SizeBytes is { } now && now > sizeBytes)
         {
@@ -48,17 +49,17 @@ internal sealed class DiskFile(string path, DiskPrograms programs)
                 "choose a path on ext4 or XFS, or add a blank device, such as a volume of LVM or ZFS");
         }
 
-        long promised = disks
-            .Where(disk => !disk.IsDead() && disk.Path is { } at &&
-                PathStatus.DeviceOf(at) == PathStatus.DeviceOf(directory))
-            .Sum(disk => disk.PromisedBytes);
+        DiskView[] beside = [.. disks.Where(disk => !disk.IsDead() && disk.Path is { } at &&
+            PathStatus.DeviceOf(at) == PathStatus.DeviceOf(directory))];
+        long promised = beside.Where(disk => disk != replaced).Sum(disk => disk.PromisedBytes);
+        long spare = Math.Max(SpareBytes, beside.Max(disk => disk.KeptFreeBytes) ?? 0);
         long most = DiskSurvey.AllocatedBytesOf(File.Exists(path) ? path : Unfinished) +
-            Math.Max(0, host.AvailableFreeSpace - promised - SpareBytes);
+            Math.Max(0, host.AvailableFreeSpace - promised - spare);
         if (sizeBytes > most)
         {
             throw DiskSetup.Refusal(
                 $"{path} cannot have {Sizes.Format(sizeBytes)}: its filesystem has " +
-                $"{Sizes.Format(host.AvailableFreeSpace)} free, and must keep {Sizes.Format(SpareBytes)}" +
+                $"{Sizes.Format(host.AvailableFreeSpace)} free, and must keep {Sizes.Format(spare)}" +
                 (promised > 0 ? $" and the {Sizes.Format(promised)} that are promised to replicas" : ""),
                 most >> 30 > 0 ? $"free some space, or give at most --size {most >> 30}G"
                     : "free some space, or choose another path");

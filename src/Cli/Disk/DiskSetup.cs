@@ -56,7 +56,7 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
             RequestRules.Name("disk", Path.GetFileNameWithoutExtension(path).ToLowerInvariant());
         bool isNew = await IsBlankAsync(mounts);
         long sizeBytes = layout.SizeBytes ?? new FileInfo(path).Length;
-        _file?.RequireSpace(sizeBytes, disks.Where(disk => disk != replaced));
+        _file?.RequireSpace(sizeBytes, disks, replaced);
         if (isNew)
         {
             request = request with { Name = name, Path = DirectoryFor(name) };

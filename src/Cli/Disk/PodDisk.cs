@@ -4,11 +4,12 @@ using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Csi;
+using Ublk.Csi.Daemons;
 
 namespace Ublk.Cli.Disk;
 
 /// <summary>The chart's disk in a file. Its mount ends with the container, so each one mounts it.</summary>
-internal sealed class PodDisk(ILogger log, TimeProvider time)
+internal sealed class PodDisk(string size, ILogger log, TimeProvider time) : IPodDisk
 {
     public const string FilePath = $"{DiskSetup.MountRoot}/{Name}.img";
 
@@ -23,37 +24,18 @@ internal sealed class PodDisk(ILogger log, TimeProvider time)
     public static bool IsMountedAtStart(string path, DiskLayout layout) =>
         Size is not null && path == FilePath && layout is { MountAt: null, IsEncrypted: false };
 
-    /// <summary>Runs the daemon, with the disk if the chart asks for one.</summary>
-    public async Task RunAsync(Func<Task> serve, AdminClient daemon, CancellationToken ending)
-    {
-        if (Size is not { } size)
-        {
-            await serve();
-            return;
-        }
-
-        await MountAsync();
-        using var over = CancellationTokenSource.CreateLinkedTokenSource(ending);
-        Task adding = AddAsync(size, daemon, over.Token);
-        try
-        {
-            await serve();
-        }
-        finally
-        {
-            await over.CancelAsync();
-            await adding.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
+    /// <summary>Null if the chart asks for none.</summary>
+    public static PodDisk? OfChart(ILogger log, TimeProvider time) =>
+        Size is { } size ? new(size, log, time) : null;
 
     // After a failure the daemon still serves volumes, and shows the disk as missing.
-    private async Task MountAsync()
+    public async Task<string?> MountAsync()
     {
         try
         {
             if (File.Exists(FilePath))
             {
-                _ = await new DiskSetup(FilePath, new(null, null, IsEncrypted: false, null), new(time))
+                return await new DiskSetup(FilePath, new(null, null, IsEncrypted: false, null), new(time))
                     .MountAsync(Name);
             }
         }
@@ -61,19 +43,22 @@ internal sealed class PodDisk(ILogger log, TimeProvider time)
         {
             log.Said($"{FilePath} cannot be mounted: {failure.Message}");
         }
+
+        return null;
     }
 
-    private async Task AddAsync(string size, AdminClient daemon, CancellationToken ending)
+    public async Task AddAsync(AdminClient daemon, CancellationToken ending)
     {
-        while ((await Idempotency.FindAsync(() => daemon.CallAsync(ClusterApi.Status, ending)))?.Node is null)
-        {
-            await Task.Delay(s_pause, time, ending);
-        }
-
         string[] command =
             ["disk", "add", FilePath, "--size", size, "--replaces", DiskRecord.FirstName, "--no-wait"];
         for (TimeSpan pause = s_pause; ; pause = pause < s_rest ? pause * 2 : pause)
         {
+            // The command would end an operator's drain.
+            if ((await OwnNodeAsync(daemon, ending)).DiskOf(Name) is { IsDraining: true })
+            {
+                return;
+            }
+
             ChildResult result = await OwnProgram.StartOf(command)
                 .RunAsync(default, ChildProcess.AllOutput, Timeout.InfiniteTimeSpan, time, ending);
             if (result.ExitCode == 0)
@@ -83,6 +68,28 @@ internal sealed class PodDisk(ILogger log, TimeProvider time)
 
             log.Said($"the disk of daemon.diskFile is not ready: {result.Error.Trim()}");
             await Task.Delay(pause, time, ending);
+        }
+    }
+
+    // Without a leader, the daemon shows what it knew before its restart.
+    private async Task<NodeView> OwnNodeAsync(AdminClient daemon, CancellationToken ending)
+    {
+        var failures = new FailureLog(log, "the disk of daemon.diskFile waits");
+        while (true)
+        {
+            await Task.Delay(s_pause, time, ending);
+            try
+            {
+                if (await daemon.CallAsync(ClusterApi.Status, ending) is { Leader: not null } cluster &&
+                    cluster.Nodes.FirstOrDefault(one => one.Name == cluster.Node) is { } node)
+                {
+                    return node;
+                }
+            }
+            catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+            {
+                failures.Tell(failure.Message);
+            }
         }
     }
 }

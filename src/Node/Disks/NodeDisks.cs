@@ -18,6 +18,9 @@ internal sealed class NodeDisks(
     // By the disks' names, because a writer keeps its own when the disk moves to another path.
     private readonly ConcurrentDictionary<string, Contention> _contentions = new(StringComparer.Ordinal);
 
+    /// <summary>The setting 'keep-free' in bytes, for a filesystem of a given size.</summary>
+    public required Func<long, long> KeptFreeOfData { get; init; }
+
     public IReadOnlyList<NodeDisk> All =>
         [.. (state().Node(directory.Identity!.Node)?.Disks ?? DiskRecord.Usual).Select(Of)];
 
@@ -51,5 +54,8 @@ internal sealed class NodeDisks(
     }
 
     private NodeDisk Of(DiskRecord disk) => _known.GetOrAdd(FolderOf(disk), folder => new NodeDisk(
-        disk.Name, folder, disk.Path is null, _contentions.GetOrAdd(disk.Name, _ => new(isPaced)), time));
+        disk.Name, folder, disk.Path is null, _contentions.GetOrAdd(disk.Name, _ => new(isPaced)), time)
+    {
+        KeptFreeOf = disk.Path is null ? KeptFreeOfData : _ => 0,
+    });
 }

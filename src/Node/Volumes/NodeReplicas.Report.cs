@@ -146,9 +146,11 @@ internal sealed partial class NodeReplicas
             Problem = health.Problem,
             FreeBytes = survey.FreeBytes,
             TotalBytes = survey.TotalBytes,
+            KeptFreeBytes = disk.KeptFreeOf(survey.TotalBytes) is > 0 and var kept ? kept : null,
             PromisedBytes = promisedBytes,
             ReflinkAdvice = record is null ? null : disk.Reflinks?.AdviceFor(
-                record, survey.FreeBytes - promisedBytes, survey.AllocatedBytes.Values.Sum() + promisedBytes),
+                record, survey.FreeBytes - promisedBytes - disk.KeptFreeOf(survey.TotalBytes),
+                survey.AllocatedBytes.Values.Sum() + promisedBytes),
         };
     }
 }
