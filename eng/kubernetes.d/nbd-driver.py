@@ -40,7 +40,7 @@ def make_node(name: str, loop: int) -> None:
 
 class Device:
     def __init__(self, home: Path, connection: socket.socket, size: int, block: int, backend: bytes) -> None:
-        self.size, self.is_dead = size, False
+        self.size, self.is_made, self.is_dead = size, False, False
         self.connection: socket.socket | None = connection
         self.changed = threading.Condition()
         self.file = home / os.urandom(8).hex()
@@ -53,6 +53,7 @@ class Device:
             [sys.executable, "-S", Path(__file__).with_name("loop-holder.py"), self.file, str(block)],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
         self.number = self.ask_holder()
+        self.is_made = True
         # Unlike the number, this never passes to another device. eng/kubernetes looks for leaks by it.
         print("diskseq", Path(f"/sys/block/loop{self.number}/diskseq").read_text().strip(), flush=True)
         checked(libc.umount2(bytes(self.file), MNT_DETACH))
@@ -128,7 +129,9 @@ class Device:
         if operation == FALLOCATE:
             return self.request(NBD_ZERO, *struct.unpack_from("=8xQQ", body))
         if operation == FSYNC:
-            return self.request(NBD_FLUSH)
+            # A new loop device syncs its file. If the daemon had just lost the volume, that would wait for ever,
+            # and with it every node that is offered the same free device.
+            return self.request(NBD_FLUSH) if self.is_made else b""
         if operation == RELEASE:
             return b""
         raise OSError(errno.ENOSYS, "not needed")
