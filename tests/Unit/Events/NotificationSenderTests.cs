@@ -60,8 +60,8 @@ public sealed class NotificationSenderTests : IDisposable, IReceiver
         };
         await RunAsync(["one", "two"], Taken("notify-resumed"));
         Assert.Equal("one two notify-failed notify-resumed", string.Join(' ', _taken));
-        Assert.InRange(_time.Pauses.First().TotalSeconds, 0, 2);
-        Assert.All(_time.Pauses.Skip(10), pause => Assert.Equal(60, pause.TotalSeconds));
+        double[] pauses = [.. _time.Pauses.Select(pause => pause.TotalSeconds)];
+        Assert.Equal([1, 2, 4, 8, 16, 32, .. Enumerable.Repeat(60.0, 95)], pauses);
     }
 
     [Fact]
@@ -74,7 +74,7 @@ public sealed class NotificationSenderTests : IDisposable, IReceiver
         };
         await RunAsync(["one"], Taken("one"));
         double[] pauses = [.. _time.Pauses.Select(pause => pause.TotalSeconds)];
-        Assert.Equal((300, true, 3600), (pauses[0], pauses[1] is > 0 and < 5, pauses[2]));
+        Assert.Equal([300, 2, 3600], pauses);
     }
 
     [Theory]

@@ -73,7 +73,7 @@ internal sealed class NotificationSender(
         {
             ShouldHandle = attempt =>
                 ValueTask.FromResult(attempt.Outcome.Result is { } result && rules.Retries(result.Outcome)),
-            BackoffType = DelayBackoffType.Exponential, UseJitter = true, MaxRetryAttempts = int.MaxValue,
+            BackoffType = DelayBackoffType.Exponential, MaxRetryAttempts = int.MaxValue,
             Delay = services.FirstPause, MaxDelay = services.FirstPause * LongestPauses,
             DelayGenerator = attempt => ValueTask.FromResult(RetryRules.PauseOf(attempt.Outcome.Result!)),
             OnRetry = attempt =>
