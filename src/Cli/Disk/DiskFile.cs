@@ -7,7 +7,7 @@ using Ublk.Uring.Native;
 
 namespace Ublk.Cli.Disk;
 
-/// <summary>A file that holds a disk. All its space is allocated, so no write to it can lack any.</summary>
+/// <summary>A file that holds a disk. All its space is allocated in advance.</summary>
 internal sealed class DiskFile(string path, DiskPrograms programs)
 {
     /// <summary>XFS needs 300 MB.</summary>

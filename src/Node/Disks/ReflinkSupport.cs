@@ -59,7 +59,7 @@ internal sealed record ReflinkSupport(bool HasReflinks, string? FileDirectory)
     // Operators move and copy a data directory, so the file lies beside it if that is the same filesystem.
     private static string? FileDirectoryOf(string root)
     {
-        if (new DriveInfo(root).DriveFormat is not ("ext2" or "ext3" or "ext4" or "xfs"))
+        if (new DriveInfo(root).DriveFormat is not ("ext4" or "xfs"))
         {
             return null;
         }
