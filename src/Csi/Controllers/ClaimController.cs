@@ -103,6 +103,12 @@ internal sealed class ClaimController(
         await _api.CreateAsync(KubeKind.Volumes, null, translation.ToPersistentVolume(volume), ended);
         await context.Events.TellAsync(KubeKind.Claims, claim, "ProvisioningSucceeded",
             $"volume {volume.VolumeId} has {Sizes.Format(volume.CapacityBytes)}", ended, isWarning: false);
+        if (translation.HasUnusedSecret)
+        {
+            await context.Events.TellAsync(KubeKind.Claims, claim, "NotEncrypted",
+                $"the volume is not encrypted: the class {name} names a Secret, but lacks the parameter " +
+                $"{VolumeClass.Encryption}: {DriverNames.Luks}", ended);
+        }
     }
 
     private async Task<VolumeContentSource> SourceAsync(

@@ -24,6 +24,10 @@ internal sealed class ClaimTranslation(Claim claim, StorageClass kind)
     private string? Filesystem =>
         claim.Spec.VolumeMode == "Block" ? null : Parameter(FsType) ?? VolumeUse.Ext4;
 
+    /// <summary>Whether the class has probably forgotten its encryption.</summary>
+    public bool HasUnusedSecret =>
+        Parameter(SecretName) is not null && Parameter(VolumeClass.Encryption) is null;
+
     public static string VolumeNameOf(Claim claim) => $"pvc-{claim.Metadata.Uid}";
 
     /// <summary>As in Kubernetes, the old annotation counts before the field.</summary>
@@ -93,12 +97,6 @@ internal sealed class ClaimTranslation(Claim claim, StorageClass kind)
             .FirstOrDefault(key => key is not (FsType or SecretName or SecretSpace)) is { } unknown)
         {
             return $"the class has the unknown parameter {unknown}";
-        }
-
-        if (parameters.ContainsKey(SecretName) && !parameters.ContainsKey(VolumeClass.Encryption))
-        {
-            return "the class names a Secret, but would not encrypt; give it the parameter " +
-                $"{VolumeClass.Encryption}, with {DriverNames.Luks} or none";
         }
 
         return null;

@@ -66,9 +66,8 @@ internal sealed class SnapshotController(ControllerContext context, SnapshotProv
             var request = new CreateSnapshotRequest { SourceVolumeId = volume, Name = NameOf(content) };
             if (content.Spec.VolumeSnapshotClassName is { } name)
             {
-                SnapshotClass kind = await _api.GetAsync(KubeKind.SnapshotClasses, name, ended) ??
-                    throw CsiErrors.Invalid($"there is no VolumeSnapshotClass {name}");
-                request.Parameters.Add(kind.Parameters ?? []);
+                SnapshotClass? kind = await _api.GetAsync(KubeKind.SnapshotClasses, name, ended);
+                request.Parameters.Add(kind?.Parameters ?? []);
             }
 
             return (await snapshots.CreateAsync(request, ended)).Snapshot;

@@ -20,15 +20,13 @@ public sealed class ClaimTests
     public void TheOldAnnotationNamesTheClass() => Assert.Equal("old", ClaimTranslation.ClassOf(s_claim));
 
     [Fact]
-    public void AClassWithASecretSaysWhetherItEncrypts()
+    public void AClassWithASecretButNoEncryptionWorksWithAWarning()
     {
         const string Secret = "'csi.storage.k8s.io/node-stage-secret-name': 'key', " +
             "'csi.storage.k8s.io/node-stage-secret-namespace': 'shop'";
-        RpcException refusal =
-            Assert.Throws<RpcException>(() => With($"'parameters': {{{Secret}}}").ToRequest(null, null));
-        Assert.Contains("would not encrypt", refusal.Message, StringComparison.Ordinal);
-        Assert.Equal(
-            "pvc-1", With($"'parameters': {{{Secret}, 'encryption': 'none'}}").ToRequest(null, null).Name);
+        ClaimTranslation silent = With($"'parameters': {{{Secret}}}");
+        Assert.Equal(("pvc-1", true), (silent.ToRequest(null, null).Name, silent.HasUnusedSecret));
+        Assert.False(With($"'parameters': {{{Secret}, 'encryption': 'none'}}").HasUnusedSecret);
     }
 
     [Fact]
