@@ -67,9 +67,10 @@ internal sealed class LeaderElection(
             if (await api.GetAsync(KubeKind.Leases, KubeObject.KeyOf(api.Namespace, name), ended)
                 is not { } lease)
             {
-                // Argo CD does not apply the chart's Lease.
-                JsonObject empty = KubeClient.At(["metadata", "name"], name);
-                await api.CreateAsync(KubeKind.Leases, api.Namespace, empty, ended);
+                // Argo CD does not apply the chart's Lease. With a holder, the new one must expire first.
+                JsonObject made = KubeClient.At(["metadata", "name"], name);
+                made["spec"] = KubeClient.At(["holderIdentity"], _seen.Holder ?? "unknown");
+                await api.CreateAsync(KubeKind.Leases, api.Namespace, made, ended);
                 return false;
             }
 
