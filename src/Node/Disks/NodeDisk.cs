@@ -90,9 +90,10 @@ internal sealed class NodeDisk(
     /// sound disk may rest. Blocks.
     /// </summary>
     /// <param name="isDoubted">Whether a request has failed or hangs.</param>
-    public void Check(bool isDoubted)
+    /// <param name="waits">Whether it follows another check, unless that one hangs.</param>
+    public void Check(bool isDoubted, bool waits = false)
     {
-        if (_checking.TryEnter())
+        if (_checking.TryEnter(waits ? s_hangLimit : TimeSpan.Zero))
         {
             _check = new Pending(time.GetTimestamp());
             _health = HealthNow(

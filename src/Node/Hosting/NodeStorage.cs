@@ -72,7 +72,8 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
         return disk with { Findings = findings };
     });
 
-    public Task CheckDiskAsync(string disk) => Task.Run(() => Own.Find(disk)?.Check(isDoubted: false));
+    public Task CheckDiskAsync(string disk) =>
+        Task.Run(() => Own.Find(disk)?.Check(isDoubted: false, waits: true));
 
     public IEnumerable<string> OlderThan(TimeSpan life, IReadOnlyList<string> orphans)
     {
