@@ -107,7 +107,7 @@ internal sealed class LocalAgent(
         catch (CommandException failure)
         {
             // The next report has the disk's problem, so the next placement avoids this disk.
-            await Task.Run(() => disk.Check(isDoubted: true), cancellationToken);
+            await Task.Run(() => disk.Check(isDoubted: true, waits: true), cancellationToken);
             bool isDisk = disk.Health.Problem is not null;
             throw new CommandException(isDisk ? ExitCode.Failure : failure.Code,
                 $"node {directory.Identity!.Name} cannot create replica {request.Name.Replica} of volume " +
