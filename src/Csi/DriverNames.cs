@@ -17,6 +17,9 @@ internal static class DriverNames
     /// <summary>The topology key that is "true" on each node that can attach volumes.</summary>
     public const string AttachableKey = $"{Driver}/attachable";
 
+    /// <summary>Annotates a new Node whose daemon may take the place of the member of its name.</summary>
+    public const string MayReplace = $"{Driver}/may-replace";
+
     /// <summary>Marks a volume that the driver has made, with a digest of the request.</summary>
     public const string RequestLabel = $"{Driver}/request";
 

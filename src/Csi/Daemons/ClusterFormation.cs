@@ -119,10 +119,16 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
             }
         }
 
-        string? domain = (await api.GetAsync(KubeKind.Nodes, Host, ended))?.Label(DomainLabel);
+        KubeNode? host = await api.GetAsync(KubeKind.Nodes, Host, ended);
+        string? domain = host?.Label(DomainLabel);
+        string name = DriverNames.Allowed(Host);
+
+        // The annotation outlives a member that is removed meanwhile.
+        bool replaces = host is { StorageName: null } && host.Annotation(DriverNames.MayReplace) == "true" &&
+            secret.Text(Members)?.Split(' ').Contains(name) != false;
         _ = await daemon.CallAsync(NodeApi.BeginNode, new NodeRequest
         {
-            Name = DriverNames.Allowed(Host), Address = Address, Token = secret.Text(Token),
+            Name = name, Address = Address, Token = secret.Text(Token), Replaces = replaces ? name : null,
             Domain = domain is null or "" ? "" : DriverNames.Allowed(domain.ToLowerInvariant()),
         }, ended);
     }

@@ -4,10 +4,10 @@ using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Csi.Membership;
 
-internal enum MemberAction { None, Cordon, Uncordon, MoveReplica, Drain, Remove }
+internal enum MemberAction { None, Cordon, Uncordon, MoveReplica, Drain, Remove, AllowReplacement }
 
 /// <summary>What is to happen to a node now.</summary>
-/// <param name="Obstacle">Why its drain or its removal waits; null if none does.</param>
+/// <param name="Obstacle">Why its drain, removal or replacement waits; null if none does.</param>
 internal sealed record MemberStep(Member Member, string? Obstacle, MemberAction Action = MemberAction.None)
 {
     /// <summary>The replica that is to move.</summary>
@@ -59,7 +59,7 @@ internal sealed class DrainPlan(
     private MemberStep StepOf(Member member)
     {
         NodeView node = member.View;
-        if (!member.IsCordoned && !member.IsLeaving)
+        if (member is { IsCordoned: false, IsLeaving: false, HasNewHost: false })
         {
             bool isBack = member is { HasOurCordon: true, IsAway: false };
             return new(member, null, isBack ? MemberAction.Uncordon : MemberAction.None);
@@ -73,6 +73,12 @@ internal sealed class DrainPlan(
         if (cluster.Volumes.FirstOrDefault(volume => IsUsedOn(volume, member)) is { } used)
         {
             return new(member, $"volume {used.Name} is still attached to it");
+        }
+
+        if (member.HasNewHost)
+        {
+            return ReplacementObstacle(member) is { } obstacle ? new(member, obstacle)
+                : new(member, null, MemberAction.AllowReplacement);
         }
 
         // Otherwise it could get a volume's only replica after its drain has returned.
@@ -97,7 +103,8 @@ internal sealed class DrainPlan(
             ? both.Source.Node == member.Name || both.Destination.Node == member.Name
             : volume.Attachment?.Node == member.Name;
         return isAttached &&
-            (member.IsLeaving || (member.View.IsReachable && !staying.Contains(volume.Name)));
+            (member.IsLeaving || member.HasNewHost ||
+                (member.View.IsReachable && !staying.Contains(volume.Name)));
     }
 
     private IEnumerable<VolumeView> VolumesOn(Member member) => cluster.Volumes.Where(volume =>
@@ -106,8 +113,7 @@ internal sealed class DrainPlan(
     private MemberStep HandOver(Member member)
     {
         string title = JobRecord.NodeDrainTitle + member.Name;
-        if (VolumesOn(member).Any(HasSpareNode) ||
-            cluster.Jobs.Any(job => job.Title == title && job.Stage == JobStage.Running))
+        if (VolumesOn(member).Any(HasSpareNode) || Runs(title))
         {
             return WithJob(member, title, MemberAction.Drain);
         }
@@ -126,6 +132,32 @@ internal sealed class DrainPlan(
             : new(member, "it is being removed from the storage cluster", MemberAction.Remove);
     }
 
+    // A replacement shuts the old files out for good, and they may only be on a disk that is not mounted.
+    private string? ReplacementObstacle(Member member)
+    {
+        if (Runs(JobRecord.NodeDrainTitle + member.Name))
+        {
+            return "its replicas are being rebuilt on other nodes";
+        }
+
+        string advice = $"if its files are lost, run 'qublk node join TOKEN --replaces {member.Name}' in " +
+            "its daemon's pod";
+        if (VolumesOn(member).FirstOrDefault(volume => volume.IsChanging || volume.Snapshots?.AtRisk > 0 ||
+            volume.Replicas.Count(IsFit) < NeededBy(volume)) is { } needy)
+        {
+            return $"volume {needy.Name} may need its old files; {advice}";
+        }
+
+        return member.View.AllDisks().Any(disk => disk.Name != DiskRecord.FirstName)
+            ? $"it had added disks; {advice}" : null;
+    }
+
+    private bool Runs(string title) =>
+        cluster.Jobs.Any(job => job.Title == title && job.Stage == JobStage.Running);
+
+    private bool IsFit(ReplicaView replica) =>
+        replica.Decides && replica.IsSound() && !_away.Contains(replica.Node);
+
     private MemberStep? WaitFor(VolumeView volume, Member member)
     {
         if (volume.IsChanging || volume.Replicas.Any(one => !one.IsWanted()))
@@ -134,8 +166,7 @@ internal sealed class DrainPlan(
         }
 
         ReplicaView[] others = [.. volume.Replicas.Where(one => one.Node != member.Name)];
-        ReplicaView[] unfit =
-            [.. others.Where(one => !one.Decides || !one.IsSound() || _away.Contains(one.Node))];
+        ReplicaView[] unfit = [.. others.Where(one => !IsFit(one))];
         if (others.Length - unfit.Length >= NeededBy(volume))
         {
             return null;

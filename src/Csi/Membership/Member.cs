@@ -36,6 +36,9 @@ internal sealed record Member(NodeView View, KubeNode? Host)
     /// <summary>Whether it is to hand over all that it has, and leave the storage cluster.</summary>
     public bool IsLeaving { get; init; }
 
+    /// <summary>Whether it is silent, and its Node was deleted and is in service again.</summary>
+    public bool HasNewHost { get; init; }
+
     /// <summary>Whether a controller, and no operator, has cordoned it in the storage cluster.</summary>
     public bool HasOurCordon { get; init; }
 

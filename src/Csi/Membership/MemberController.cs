@@ -112,12 +112,14 @@ internal sealed class MemberController(ControllerContext context, string release
             bool isDeleted = daemons is not null && host is null && hosted.Contains(node.Name);
             bool isRetired = daemons is not null && host is { IsCordoned: true } && (host.IsBeingRemoved ||
                 host.Annotation(Leaving) == "true" || !host.HasLabels(daemons.NodeSelector));
+            bool isGone = daemons is not null && Since(_silentSince, node) >= s_goneAfter;
             return new Member(node, host)
             {
                 Guard = host is null ? GuardState.None : guards.StateOn(host),
                 SinceTurn = Since(_turnAt, node) ?? TimeSpan.MaxValue,
                 IsDeleted = isDeleted,
-                IsLeaving = isRetired || (isDeleted && Since(_silentSince, node) >= s_goneAfter),
+                IsLeaving = isRetired || (isDeleted && isGone),
+                HasNewHost = isGone && host is { StorageName: null, IsCordoned: false },
                 HasOurCordon = node.Standing != NodeStanding.Active && cordoned.Contains(node.Name),
             };
         })];
@@ -146,7 +148,18 @@ internal sealed class MemberController(ControllerContext context, string release
             }
 
             await ActAsync(step, context.Daemon, ended);
-            string what = member.IsLeaving ? "removal" : "drain";
+            if (member.Host is not null)
+            {
+                _ = await _api.AnnotateAsync(KubeKind.Nodes, member.Host, DriverNames.MayReplace,
+                    step.Action == MemberAction.AllowReplacement ? "true" : null, ended);
+            }
+
+            string what = member switch
+            {
+                { IsLeaving: true } => "removal",
+                { HasNewHost: true } => "replacement",
+                _ => "drain",
+            };
             if (step.Obstacle is not null && step.Action != MemberAction.Cordon)
             {
                 await context.Events.TellAsync(

@@ -133,6 +133,34 @@ public sealed class DrainPlanTests
     }
 
     [Fact]
+    public void ANewHostTakesAMembersPlaceOnlyIfNothingNeedsTheOldFiles()
+    {
+        NodeView silent = _members['a'].View with { IsReachable = false };
+        _members['a'] = _members['a'] with { View = silent };
+        Assert.Equal("", Plan('a'));
+        _members['a'] = _members['a'] with { HasNewHost = true };
+        Assert.Equal("AllowReplacement", Plan('a'));
+
+        VolumeView well = _volume;
+        foreach (VolumeView needy in (VolumeView[])[
+            VolumeOn("a", quorum: 1), VolumeOn("ab", quorum: 2), well with { IsChanging = true },
+            well with { Snapshots = new(1, AtRisk: 1, 0, default, 0) }])
+        {
+            _volume = needy;
+            Assert.StartsWith("volume v may need its old files", Plan('a'));
+        }
+
+        _volume = well with { Attachment = new() { Node = "a", Epoch = 1, Stage = null } };
+        Assert.Equal("volume v is still attached to it", Plan('a'));
+        _volume = well;
+        _members['a'] = _members['a'] with
+        {
+            View = silent with { Disks = [new() { Node = "a", Name = "pool" }] },
+        };
+        Assert.StartsWith("it had added disks", Plan('a'));
+    }
+
+    [Fact]
     public void ANodeWhoseDisksDrainIsNoSpare()
     {
         Cordon('a');
