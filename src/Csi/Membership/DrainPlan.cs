@@ -4,7 +4,7 @@ using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Csi.Membership;
 
-internal enum MemberAction { None, Cordon, Uncordon, MoveReplica, Drain, Remove, AllowReplacement }
+internal enum MemberAction { None, Cordon, Uncordon, Detach, MoveReplica, Drain, Remove, AllowReplacement }
 
 /// <summary>What is to happen to a node now.</summary>
 /// <param name="Obstacle">Why its drain, removal or replacement waits; null if none does.</param>
@@ -12,6 +12,9 @@ internal sealed record MemberStep(Member Member, string? Obstacle, MemberAction 
 {
     /// <summary>The replica that is to move.</summary>
     public (string Volume, uint Id) Replica { get; init; }
+
+    /// <summary>The volume that is to be taken from it.</summary>
+    public string? Attached { get; init; }
 
     public bool MayGo => Member.IsCordoned && Obstacle is null;
 }
@@ -72,7 +75,15 @@ internal sealed class DrainPlan(
 
         if (cluster.Volumes.FirstOrDefault(volume => IsUsedOn(volume, member)) is { } used)
         {
-            return new(member, $"volume {used.Name} is still attached to it");
+            // No kubelet is left to unstage it, and no pod may ever ask for it.
+            bool isAbandoned = (member.HasNewHost || member is { IsDeleted: true, IsLeaving: true }) &&
+                used is { Sharing: null, Attachment.Requested.Ublk: true } &&
+                used.Label(DriverNames.RequestLabel) is not null;
+            MemberAction action = isAbandoned ? MemberAction.Detach : MemberAction.None;
+            return new(member, $"volume {used.Name} is still attached to it", action)
+            {
+                Attached = used.Name,
+            };
         }
 
         if (member.HasNewHost)

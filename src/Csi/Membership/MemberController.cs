@@ -199,6 +199,8 @@ internal sealed class MemberController(ControllerContext context, string release
         {
             MemberAction.Cordon => daemon.CallAsync(NodeApi.CordonNode.For(node), ended),
             MemberAction.Uncordon => daemon.CallAsync(NodeApi.UncordonNode.For(node), ended),
+            MemberAction.Detach => daemon.CallAsync(
+                VolumeApi.DetachVolume.For(step.Attached!), new(IsForced: true) { Holder = node }, ended),
             MemberAction.Drain => daemon.CallAsync(NodeApi.DrainNode.For(node), new(), ended),
             MemberAction.Remove => daemon.CallAsync(NodeApi.RemoveNode.For(node), ended),
             MemberAction.MoveReplica => daemon.CallAsync(

@@ -1,5 +1,6 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Csi;
 using Ublk.Csi.Kubernetes;
 using Ublk.Csi.Membership;
 using Ublk.Replication.Runtime;
@@ -130,6 +131,30 @@ public sealed class DrainPlanTests
         Cordon('b');
         Assert.Equal("", Plan('a'));
         Assert.EndsWith("node a is deleted", Plan('b'));
+    }
+
+    [Fact]
+    public void OnlyADeletedAndSilentNodeLosesTheVolumesOfClaims()
+    {
+        VolumeView operators = _volume with
+        {
+            Attachment = new() { Node = "a", Epoch = 1, Stage = null, Requested = new() { Ublk = true } },
+        };
+        _volume = operators with
+        {
+            Labels = new Dictionary<string, string>(StringComparer.Ordinal)
+            {
+                [DriverNames.RequestLabel] = "digest",
+            },
+        };
+        _members['a'] = _members['a'] with { IsLeaving = true };
+        Assert.EndsWith("still attached to it", Plan('a'));
+        _members['a'] = _members['a'] with { Host = null, IsDeleted = true, IsLeaving = false };
+        Assert.Equal("", Plan('a'));
+        _members['a'] = _members['a'] with { IsLeaving = true };
+        Assert.Equal("Detach", Plan('a'));
+        _volume = operators;
+        Assert.EndsWith("still attached to it", Plan('a'));
     }
 
     [Fact]
