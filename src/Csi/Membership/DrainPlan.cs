@@ -224,6 +224,11 @@ internal sealed class DrainPlan(
             return null;
         }
 
+        if (away.Length == 0 && members.Count >= VoterPlan.Three)
+        {
+            return "the metadata is still getting its third voter";
+        }
+
         return "the metadata would lose its majority, because " +
             (away.Length > 0 ? Phrase.And(away.Select(WhyUnfit))
                 : "it has fewer than three voters; add nodes, or set the chart's drainGuard=false");

@@ -210,6 +210,15 @@ public sealed class DrainPlanTests
     }
 
     [Fact]
+    public void AVoteOnItsWayIsNoReasonToGiveUpTheGuard()
+    {
+        Assert.True(_members.Remove('b'));
+        _volume = VolumeOn("d", quorum: 1);
+        Cordon('a');
+        Assert.Equal("the metadata is still getting its third voter", Plan('a'));
+    }
+
+    [Fact]
     public void AnOperatorsCordonIsNotUndone()
     {
         Cordon('a');
