@@ -1,5 +1,6 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Csi;
 using Ublk.Csi.Kubernetes;
 using Ublk.Csi.Membership;
 using Ublk.Replication.Runtime;
@@ -133,6 +134,58 @@ public sealed class DrainPlanTests
     }
 
     [Fact]
+    public void OnlyADeletedAndSilentNodeLosesTheVolumesOfClaims()
+    {
+        VolumeView operators = _volume with
+        {
+            Attachment = new() { Node = "a", Epoch = 1, Stage = null, Requested = new() { Ublk = true } },
+        };
+        _volume = operators with
+        {
+            Labels = new Dictionary<string, string>(StringComparer.Ordinal)
+            {
+                [DriverNames.RequestLabel] = "digest",
+            },
+        };
+        _members['a'] = _members['a'] with { IsLeaving = true };
+        Assert.EndsWith("still attached to it", Plan('a'));
+        _members['a'] = _members['a'] with { Host = null, IsDeleted = true, IsLeaving = false };
+        Assert.Equal("", Plan('a'));
+        _members['a'] = _members['a'] with { IsLeaving = true };
+        Assert.Equal("Detach", Plan('a'));
+        _volume = operators;
+        Assert.EndsWith("still attached to it", Plan('a'));
+    }
+
+    [Fact]
+    public void ANewHostTakesAMembersPlaceOnlyIfNothingNeedsTheOldFiles()
+    {
+        NodeView silent = _members['a'].View with { IsReachable = false };
+        _members['a'] = _members['a'] with { View = silent };
+        Assert.Equal("", Plan('a'));
+        _members['a'] = _members['a'] with { HasNewHost = true };
+        Assert.Equal("AllowReplacement", Plan('a'));
+
+        VolumeView well = _volume;
+        foreach (VolumeView needy in (VolumeView[])[
+            VolumeOn("a", quorum: 1), VolumeOn("ab", quorum: 2), well with { IsChanging = true },
+            well with { Snapshots = new(1, AtRisk: 1, 0, default, 0) }])
+        {
+            _volume = needy;
+            Assert.StartsWith("volume v may need its old files", Plan('a'));
+        }
+
+        _volume = well with { Attachment = new() { Node = "a", Epoch = 1, Stage = null } };
+        Assert.Equal("volume v is still attached to it", Plan('a'));
+        _volume = well;
+        _members['a'] = _members['a'] with
+        {
+            View = silent with { Disks = [new() { Node = "a", Name = "pool" }] },
+        };
+        Assert.StartsWith("it had added disks", Plan('a'));
+    }
+
+    [Fact]
     public void ANodeWhoseDisksDrainIsNoSpare()
     {
         Cordon('a');
@@ -154,6 +207,15 @@ public sealed class DrainPlanTests
         _volume = VolumeOn("d", quorum: 1);
         Cordon('a');
         Assert.EndsWith("drainGuard=false", Plan('a'));
+    }
+
+    [Fact]
+    public void AVoteOnItsWayIsNoReasonToGiveUpTheGuard()
+    {
+        Assert.True(_members.Remove('b'));
+        _volume = VolumeOn("d", quorum: 1);
+        Cordon('a');
+        Assert.Equal("the metadata is still getting its third voter", Plan('a'));
     }
 
     [Fact]
