@@ -56,6 +56,7 @@ public sealed partial class Loop : IDisposable
             Math.Min(options.MaxOperations, FirstOperations), $"operations of loop {options.Name}");
         _wakeBuffer = MemoryMapping.Allocate(Environment.SystemPageSize);
         _wakeReader = new WakeReader(this);
+        Bulk = new BulkScheduler(this);
         Reserve(1);
         ArmWake();
     }
@@ -71,6 +72,12 @@ public sealed partial class Loop : IDisposable
 
     /// <summary>The registered file table.</summary>
     public FileTable Files { get; }
+
+    /// <summary>Decides when the long transfers of its volumes start.</summary>
+    public BulkScheduler Bulk { get; }
+
+    /// <summary>The rounds that have begun with a call of the kernel.</summary>
+    internal long RoundCount { get; private set; }
 
     /// <summary>Operations in flight.</summary>
     public int InFlightCount => _operations.RentedCount;
@@ -223,6 +230,7 @@ public sealed partial class Loop : IDisposable
     {
         AssertOwner();
         Enter(0, TimeSpan.Zero);
+        RoundCount++;
         return Dispatch(budget);
     }
 
@@ -239,6 +247,7 @@ public sealed partial class Loop : IDisposable
         }
 
         _roundsWithoutEnter = 0;
+        RoundCount++;
         Wait(due is null || limit < due ? limit : due);
         return Dispatch(DrainBudget);
     }

@@ -1,5 +1,6 @@
 using System.IO.Pipelines;
 using Microsoft.AspNetCore.Connections;
+using Ublk.Wire.Transport;
 
 namespace Ublk.Frontend.Nbd;
 
@@ -10,6 +11,7 @@ internal sealed class NbdConnection
 {
     private readonly NbdServer _server;
     private readonly NbdNegotiation _negotiation;
+    private readonly RingConnection? _socket;
     private ConnectionContext _connection;
     private NbdTransmission? _transmission;
     private Phase _phase;
@@ -22,6 +24,7 @@ internal sealed class NbdConnection
     {
         _server = server;
         _connection = connection;
+        _socket = connection as RingConnection;
         _negotiation = new NbdNegotiation(server.NegotiationOptions, server.Exports);
     }
 
@@ -77,6 +80,12 @@ internal sealed class NbdConnection
         if (complaint is not null)
         {
             Abort(complaint);
+        }
+
+        // A connection that waits for its target neither reads nor sends, and would not notice.
+        if (_transmission is { InFlightCount: > 0 } && _socket?.IsBroken() == true)
+        {
+            _transmission.Abandon();
         }
     }
 

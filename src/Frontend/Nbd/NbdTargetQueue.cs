@@ -1,3 +1,4 @@
+using Ublk.Frontend.Targets;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
 
@@ -8,7 +9,7 @@ namespace Ublk.Frontend.Nbd;
 /// limit. Used on the target's loop; allocates only when the queue grows beyond its earlier maximum.
 /// </summary>
 /// <param name="maxRequests">Maximum requests in flight at the target.</param>
-internal sealed class NbdTargetQueue(IBlockTarget target, int maxRequests) : IBlockCompletion
+internal sealed class NbdTargetQueue(IBlockTarget target, int maxRequests) : IClientCompletion
 {
     private readonly SlotTable<Asked> _submitted = new(maxRequests, "requests of NBD clients");
     private readonly Queue<(BlockRequest Request, IBlockCompletion Completion)> _waiting = new();
@@ -25,6 +26,16 @@ internal sealed class NbdTargetQueue(IBlockTarget target, int maxRequests) : IBl
         _waiting.Enqueue((request, completion));
         SubmitWaiting();
     }
+
+    /// <inheritdoc cref="LimitedTarget.DropAbandoned"/>
+    public void DropAbandoned()
+    {
+        _waiting.DropAbandoned();
+        (target as LimitedTarget)?.DropAbandoned();
+    }
+
+    bool IClientCompletion.IsAbandoned(ulong token) => _submitted.TryFind(token, out int slot) &&
+        _submitted[slot].Completion.HasAbandoned(_submitted[slot].Token);
 
     void IBlockCompletion.OnBlockCompleted(ulong token, BlockStatus status)
     {
@@ -50,6 +61,12 @@ internal sealed class NbdTargetQueue(IBlockTarget target, int maxRequests) : IBl
         _isSubmitting = true;
         while (_submitted.RentedCount < _submitted.Capacity && _waiting.TryDequeue(out var next))
         {
+            if (next.Completion.HasAbandoned(next.Request.Token))
+            {
+                next.Completion.OnBlockCompleted(next.Request.Token, BlockStatus.Gone);
+                continue;
+            }
+
             ref Asked asked = ref _submitted.Rent(out int slot);
             asked.Completion = next.Completion;
             asked.Token = next.Request.Token;

@@ -168,6 +168,7 @@ internal sealed partial class NbdTransmission
         left = left.Slice(length);
         if (request.Command == NbdCommand.Disconnect)
         {
+            _hasDisconnected = true;
             _stage = Stage.Ended;
             return false;
         }

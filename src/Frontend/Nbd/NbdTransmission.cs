@@ -1,8 +1,8 @@
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
 using Microsoft.AspNetCore.Connections;
+using Ublk.Frontend.Targets;
 using Ublk.Uring;
-using Ublk.Wire.Blocks;
 using Ublk.Wire.Sessions;
 using Ublk.Wire.Transport;
 
@@ -35,10 +35,10 @@ internal sealed record NbdTransmissionOptions
 /// <summary>
 /// The transmission phase of one connection. Requests are read in order, run concurrently on the target and
 /// are answered as they complete. Uses no sockets or clock, runs on the loop's thread and does not allocate
-/// per request. Accepted requests are always executed and answered, except that a broken connection gets no
-/// replies and a stopping one gets no error replies.
+/// per request. Accepted requests are executed and answered while the client is there, except that a
+/// stopping connection gets no error replies.
 /// </summary>
-internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner, IPayloadWaiter,
+internal sealed partial class NbdTransmission : IClientCompletion, IPayloadOwner, IPayloadWaiter,
     INbdTicketOwner
 {
     /// <summary>
@@ -64,6 +64,8 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
     private long _readBytes;
     private bool _isStopping;
     private bool _isBroken;
+    private bool _isAbandoned;
+    private bool _hasDisconnected;
     private bool _isEnding;
     private bool _isFlushing;
     private bool _hasUnflushed;
@@ -148,6 +150,19 @@ internal sealed partial class NbdTransmission : IBlockCompletion, IPayloadOwner,
         _isStopping = true;
         LeaveIfStopping();
     }
+
+    /// <summary>The client has gone: drops what has not begun. Not from within a completion.</summary>
+    public void Abandon()
+    {
+        _isAbandoned = true;
+        Stop();
+        _export.Requests.DropAbandoned();
+    }
+
+    // The protocol wants the requests before NBD_CMD_DISC carried out, even if the client does not wait.
+    bool IClientCompletion.IsAbandoned(ulong token) => (_isAbandoned || _isBroken) &&
+        _operations.TryFind(token, out int slot) &&
+        (!_hasDisconnected || _operations[slot].Request.Command == NbdCommand.Read);
 
     /// <summary>Checks the time limits; call about once a second.</summary>
     /// <param name="nowNs">The clock, in nanoseconds.</param>

@@ -5,14 +5,15 @@ namespace Ublk.Frontend.Targets;
 
 /// <summary>
 /// Limits the requests and the bytes that pass to a target in a second. Those beyond wait, in order. A flush
-/// never waits, and a discard or a write of zeros counts without its bytes. It does not own the target. Used
-/// on the loop's thread, except where noted.
+/// never waits, and a discard or a write of zeros counts without its bytes. What passes then shares the loop
+/// with other volumes. It does not own the target. Used on the loop's thread, except where noted.
 /// </summary>
-public sealed class LimitedTarget : IBlockTarget, IBlockExtents, IBlockCompletion
+public sealed class LimitedTarget : IBlockTarget, IBlockExtents, IClientCompletion
 {
     private const long RecentNs = 2_000_000_000;
 
     private readonly SwitchedTarget _target;
+    private readonly BulkQueue _bulk;
     private readonly Loop _loop;
     private readonly LoopTimer _timer;
     private readonly Queue<(BlockRequest Request, IBlockCompletion Completion)> _waiting = new();
@@ -21,10 +22,11 @@ public sealed class LimitedTarget : IBlockTarget, IBlockExtents, IBlockCompletio
     private TokenBucket _bytes;
     private long _heldAtNs = long.MinValue / 2;
     private bool _isPassing;
+    private bool _isLifted;
 
     /// <summary>Begins without limits.</summary>
     public LimitedTarget(SwitchedTarget target, Loop loop) =>
-        (_target, _loop, _timer) = (target, loop, new LoopTimer(PassDue));
+        (_target, _bulk, _loop, _timer) = (target, new(target, loop), loop, new LoopTimer(PassDue));
 
     /// <inheritdoc/>
     public BlockLimits Limits => _target.Limits;
@@ -41,6 +43,9 @@ public sealed class LimitedTarget : IBlockTarget, IBlockExtents, IBlockCompletio
     /// <summary>Whether a request had to wait in the last two seconds. Any thread.</summary>
     public bool HasHeldBack => _loop.NowNs - Volatile.Read(ref _heldAtNs) < RecentNs;
 
+    /// <summary>Whether the next request would have to wait.</summary>
+    internal bool IsInDebt => Math.Max(_requests.FreeAtNs, _bytes.FreeAtNs) > _loop.NowNs;
+
     /// <summary>Sets the limits, also for the requests that wait; 0 for none.</summary>
     /// <param name="burst">For how long unused limits are saved up.</param>
     public void Set(long requestsPerSecond, long bytesPerSecond, TimeSpan burst)
@@ -56,7 +61,7 @@ public sealed class LimitedTarget : IBlockTarget, IBlockExtents, IBlockCompletio
     {
         if (!HasLimit || request.Operation == BlockOperation.Flush)
         {
-            _target.Submit(request, completion);
+            _bulk.Submit(request, completion);
             return;
         }
 
@@ -74,7 +79,32 @@ public sealed class LimitedTarget : IBlockTarget, IBlockExtents, IBlockCompletio
     public BlockExtent ExtentAt(long offsetBytes) => _target.ExtentAt(offsetBytes);
 
     /// <summary>Passes on all that waits, and all that comes later.</summary>
-    public void Dispose() => Set(0, 0, TimeSpan.Zero);
+    public void Dispose()
+    {
+        Set(0, 0, TimeSpan.Zero);
+        _bulk.StartAll();
+    }
+
+    /// <summary>While the limits are lifted, requests pass at once, and later ones pay for them.</summary>
+    internal void SetLifted(bool isLifted)
+    {
+        _isLifted = isLifted;
+        PassDue();
+    }
+
+    /// <summary>Ends the abandoned requests that no writer has seen. Not from within a completion.</summary>
+    internal void DropAbandoned()
+    {
+        _waiting.DropAbandoned();
+        _bulk.DropAbandoned();
+        _target.DropAbandoned();
+    }
+
+    bool IClientCompletion.IsAbandoned(ulong token)
+    {
+        (BlockRequest read, IBlockCompletion completion) = _directReads![(int)token];
+        return completion.HasAbandoned(read.Token);
+    }
 
     // A frontend repeats a read that needs memory, and must not pay for it twice.
     void IBlockCompletion.OnBlockCompleted(ulong token, BlockStatus status)
@@ -99,7 +129,7 @@ public sealed class LimitedTarget : IBlockTarget, IBlockExtents, IBlockCompletio
         }
 
         _isPassing = true;
-        while (_waiting.Count > 0 && Math.Max(_requests.FreeAtNs, _bytes.FreeAtNs) <= _loop.NowNs)
+        while (_waiting.Count > 0 && (_isLifted || !IsInDebt))
         {
             (BlockRequest request, IBlockCompletion completion) = _waiting.Dequeue();
             Pass(request, completion);
@@ -124,19 +154,18 @@ public sealed class LimitedTarget : IBlockTarget, IBlockExtents, IBlockCompletio
         {
             _directReads ??= new(Limits.MaxRequests, "reads of a volume with a limit");
             _directReads.Rent(out int slot) = (request, completion);
-            _target.Submit(request with { Token = (ulong)slot }, this);
+            _bulk.Submit(request with { Token = (ulong)slot }, this);
         }
         else
         {
-            _target.Submit(request, completion);
+            _bulk.Submit(request, completion);
         }
     }
 
     private void Take(in BlockRequest request, int times)
     {
         long now = _loop.NowNs;
-        bool hasData = request.Operation is BlockOperation.Read or BlockOperation.Write;
         _requests.Take(times, now);
-        _bytes.Take(hasData ? times * request.LengthBytes : 0, now);
+        _bytes.Take(times * BulkQueue.PayloadBytesOf(request), now);
     }
 }

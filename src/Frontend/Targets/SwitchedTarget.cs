@@ -99,6 +99,15 @@ public sealed class SwitchedTarget(BlockLimits limits, long sizeBytes) : IBlockT
         Resubmit();
     }
 
+    internal void DropAbandoned()
+    {
+        _held.DropAbandoned();
+        if (_held.Count == 0 && Holding.IsCompleted)
+        {
+            _holding = NewSignal();
+        }
+    }
+
     private static TaskCompletionSource NewSignal() =>
         new(TaskCreationOptions.RunContinuationsAsynchronously);
 

@@ -25,7 +25,7 @@ internal sealed class GuestMemory : IDisposable
     private const int MaxPartBytes = 1 << 30, LogPageShift = 12, LogWordBits = 32;
 
     private readonly List<(MemoryRegion Region, ForeignMemory File)> _regions = [];
-    private (ForeignMemory File, ulong OffsetBytes, ulong Words)? _log;
+    private (ForeignMemory File, ulong OffsetBytes, ulong Pages)? _log;
 
     /// <summary>Whether the front-end wants writes logged.</summary>
     public bool IsLogged { get; set; }
@@ -61,11 +61,14 @@ internal sealed class GuestMemory : IDisposable
         _regions.Clear();
     }
 
+    /// <summary>Frees the memory of an abandoned device, which no longer touches it. Any thread.</summary>
+    public void Vacate() => _regions.ForEach(one => one.File.Vacate());
+
     /// <summary>Replaces the log, and owns its file from now on; null for none.</summary>
     public void SetLog(ForeignMemory? file, ulong offsetBytes = 0, ulong lengthBytes = 0)
     {
         _log?.File.Dispose();
-        _log = file is null ? null : (file, offsetBytes, lengthBytes / sizeof(uint));
+        _log = file is null ? null : (file, offsetBytes, lengthBytes * 8);
     }
 
     /// <summary>The memory at a guest's address, or its first part if it goes beyond a region.</summary>
@@ -117,14 +120,14 @@ internal sealed class GuestMemory : IDisposable
     /// <summary>Logs a range after it was written, if that is wanted.</summary>
     public void Log(ulong guestAddress, int lengthBytes)
     {
-        if (!IsLogged || _log is not var (file, offset, words) || lengthBytes == 0)
+        if (!IsLogged || _log is not var (file, offset, pages) || lengthBytes == 0)
         {
             return;
         }
 
         // The front-end makes its log large enough for all memory that it migrates.
         ulong last = (guestAddress + (ulong)lengthBytes - 1) >> LogPageShift;
-        for (ulong page = guestAddress >> LogPageShift; page <= last && page / LogWordBits < words; page++)
+        for (ulong page = guestAddress >> LogPageShift; page <= last && page < pages; page++)
         {
             _ = Interlocked.Or(
                 ref file.At<uint>((long)(offset + page / LogWordBits * sizeof(uint))),

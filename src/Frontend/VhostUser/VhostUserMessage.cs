@@ -82,18 +82,12 @@ internal sealed class VhostUserMessage(
         return file;
     }
 
-    /// <summary>Maps the next of its files, which must hold a range.</summary>
+    /// <summary>Maps a range of the next of its files.</summary>
     public ForeignMemory MapFile(ulong offsetBytes, ulong lengthBytes)
     {
         using FileHandle file = TakeFile();
-        var memory = ForeignMemory.Map(file);
-        if (offsetBytes > (ulong)memory.LengthBytes || lengthBytes > (ulong)memory.LengthBytes - offsetBytes)
-        {
-            memory.Dispose();
+        return ForeignMemory.Map(file, offsetBytes, lengthBytes) ??
             throw new VhostUserException($"its message {request} names memory beyond the end of its file");
-        }
-
-        return memory;
     }
 
     public void Dispose() => files.ForEach(file => file.Dispose());

@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using Ublk.Uring;
+using Ublk.Uring.Native;
 
 namespace Ublk.Frontend.VhostUser;
 
@@ -25,9 +26,11 @@ public sealed class VhostUserServer : IAsyncDisposable
     private readonly LoopTimer _timer;
     private readonly Task _accepting;
     private volatile Task _serving = Task.CompletedTask;
+    private volatile Task _closing = Task.CompletedTask;
 
     // On the loop's thread.
     private VhostUserSession? _session;
+    private int _closingCount;
     private bool _isLeaving;
 
     /// <summary>Begins to serve.</summary>
@@ -39,7 +42,10 @@ public sealed class VhostUserServer : IAsyncDisposable
     }
 
     /// <summary>Whether a front-end is connected, or has left requests in flight.</summary>
-    public bool IsInUse => !_serving.IsCompleted;
+    public bool IsInUse => IsConnected || !_closing.IsCompleted;
+
+    /// <summary>Whether a front-end is connected.</summary>
+    public bool IsConnected => !_serving.IsCompleted;
 
     /// <summary>From now on, new and failed requests are left to the next daemon.</summary>
     public Task BeginLeaveAsync() => _loop.InvokeAsync(() =>
@@ -55,6 +61,7 @@ public sealed class VhostUserServer : IAsyncDisposable
         await _accepting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _listener.Dispose();
         await _serving.ConfigureAwait(false);
+        await _closing.ConfigureAwait(false);
         _ending.Dispose();
     }
 
@@ -99,7 +106,7 @@ public sealed class VhostUserServer : IAsyncDisposable
 
     private string? RefusalNow()
     {
-        if (IsInUse)
+        if (IsConnected)
         {
             return "another one is connected";
         }
@@ -127,15 +134,45 @@ public sealed class VhostUserServer : IAsyncDisposable
         }
         finally
         {
-            // The guest's memory stays mapped while the kernel may write to it.
             if (session is not null)
             {
-                await _loop.InvokeAsync(session.Device.CloseAsync).Unwrap().ConfigureAwait(false);
-                await _loop.InvokeAsync(Close).ConfigureAwait(false);
+                await EndAsync(session, answers: ended.IsCancellationRequested).ConfigureAwait(false);
             }
 
             socket.Dispose();
         }
+    }
+
+    private async Task EndAsync(VhostUserSession session, bool answers)
+    {
+        Task idle = await _loop.InvokeAsync(() =>
+        {
+            _timer.Cancel();
+            _session = null;
+            _closingCount++;
+            return answers ? session.Device.CloseAsync() : session.Device.AbandonAsync();
+        }).ConfigureAwait(false);
+        if (answers)
+        {
+            await CloseAsync(session, idle).ConfigureAwait(false);
+            return;
+        }
+
+        // Without a quorum, the requests that the writer has may take for ever.
+        session.Device.Memory.Vacate();
+        _closing = Task.WhenAll(_closing, CloseAsync(session, idle));
+    }
+
+    // The guest's addresses stay reserved while the kernel may write to them.
+    private async Task CloseAsync(VhostUserSession session, Task idle)
+    {
+        await idle.ConfigureAwait(false);
+        await _loop.InvokeAsync(() =>
+        {
+            session.Dispose();
+            _closingCount--;
+            _session?.Device.HasPredecessor = _closingCount > 0;
+        }).ConfigureAwait(false);
     }
 
     // False if the connection is to end.
@@ -143,7 +180,15 @@ public sealed class VhostUserServer : IAsyncDisposable
     {
         using (message)
         {
-            await _loop.InvokeAsync(() => session.PrepareAsync(message)).Unwrap().ConfigureAwait(false);
+            Task ready = await _loop.InvokeAsync(() => session.PrepareAsync(message)).ConfigureAwait(false);
+            while (!ready.IsCompleted)
+            {
+                await ready.WaitAsync(s_tick, _time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                if (PassedFiles.HasHungUp(socket))
+                {
+                    return false;
+                }
+            }
 
             // A stopped ring would be taken for one without requests that are left to the next daemon.
             (bool isLeaving, VhostUserMessage? reply) = await _loop.InvokeAsync(
@@ -158,6 +203,7 @@ public sealed class VhostUserServer : IAsyncDisposable
     private VhostUserSession Open()
     {
         _session = new VhostUserSession(_loop, _export);
+        _session.Device.HasPredecessor = _closingCount > 0;
         Tick();
         return _session;
     }
@@ -166,12 +212,5 @@ public sealed class VhostUserServer : IAsyncDisposable
     {
         _session!.Tick();
         _loop.Schedule(_timer, s_tick);
-    }
-
-    private void Close()
-    {
-        _timer.Cancel();
-        _session!.Dispose();
-        _session = null;
     }
 }

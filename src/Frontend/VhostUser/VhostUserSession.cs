@@ -10,6 +10,9 @@ internal sealed class VhostUserSession(Loop loop, VhostUserExport export) : IDis
     private const ulong QueueMask = 0xFF, Refused = 1;
     private const int RegionBytes = 32, ConfigHeadBytes = 12;
 
+    // Cloud Hypervisor asks for the configuration at the offset that it has in virtio-mmio.
+    private const int MmioConfigOffset = 0x100;
+
     private InflightRegion? _inflight;
     private FileHandle? _backChannel;
     private long _toldBytes;
@@ -22,6 +25,12 @@ internal sealed class VhostUserSession(Loop loop, VhostUserExport export) : IDis
     {
         if (message.Request
             is VhostUserRequest.SetMemTable or VhostUserRequest.RemMemReg or VhostUserRequest.GetVringBase)
+        {
+            return Device.PauseAsync();
+        }
+
+        // Cloud Hypervisor pauses a guest with this alone, and may then save its memory.
+        if (message.Request == VhostUserRequest.SetVringEnable && message.UInt32(4) == 0)
         {
             return Device.PauseAsync();
         }
@@ -60,6 +69,7 @@ internal sealed class VhostUserSession(Loop loop, VhostUserExport export) : IDis
         }
 
         _wasBusy = false;
+        Device.Tick();
     }
 
     /// <summary>Call this after <see cref="VirtioBlkDevice.CloseAsync"/>.</summary>
@@ -107,7 +117,6 @@ internal sealed class VhostUserSession(Loop loop, VhostUserExport export) : IDis
         {
             case VhostUserRequest.SetOwner or VhostUserRequest.ResetOwner or VhostUserRequest.SetLogFd or
                 VhostUserRequest.SetProtocolFeatures or VhostUserRequest.SetConfig:
-            case VhostUserRequest.SetVringBase: // The used ring and the region tell that, also after a crash.
                 break;
             case VhostUserRequest.SetFeatures:
                 Device.Features = (VirtioFeatures)message.UInt64(0);
@@ -129,7 +138,7 @@ internal sealed class VhostUserSession(Loop loop, VhostUserExport export) : IDis
                 SetEvent(message, Device.Queue((uint)(message.UInt64(0) & QueueMask)));
                 break;
             case VhostUserRequest.SetVringNum or VhostUserRequest.SetVringAddr or
-                VhostUserRequest.SetVringEnable:
+                VhostUserRequest.SetVringBase or VhostUserRequest.SetVringEnable:
                 Configure(message, Device.Queue(message.UInt32(0)), message.UInt32(4));
                 break;
             default:
@@ -143,6 +152,9 @@ internal sealed class VhostUserSession(Loop loop, VhostUserExport export) : IDis
         {
             case VhostUserRequest.SetVringNum:
                 queue.SetSize(value);
+                break;
+            case VhostUserRequest.SetVringBase:
+                queue.SetBase((ushort)value);
                 break;
             case VhostUserRequest.SetVringAddr:
                 queue.Addresses = new RingAddresses(message.UInt64(8), message.UInt64(16), message.UInt64(24),
@@ -224,6 +236,7 @@ internal sealed class VhostUserSession(Loop loop, VhostUserExport export) : IDis
     {
         byte[] config = VirtioBlkConfig.Of(Device.Limits, _toldBytes = export.Target.SizeBytes);
         (long offset, long length, _) = (message.UInt32(0), message.UInt32(4), message.UInt32(8));
+        offset = offset == MmioConfigOffset ? 0 : offset;
         return message.Reply(offset + length <= config.Length
             ? [.. message.Payload[..ConfigHeadBytes], .. config.AsSpan((int)offset, (int)length)] : []);
     }
@@ -249,6 +262,6 @@ internal sealed class VhostUserSession(Loop loop, VhostUserExport export) : IDis
         }
 
         Device.Memory.SetLog(length == 0 ? null : message.MapFile(offset, length), offset, length);
-        return message.Reply(0);
+        return message.Reply(message.Payload); // QEMU takes any reply, and rust-vmm only this one.
     }
 }

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Text;
+using Ublk.Frontend.Targets;
 using Ublk.Uring;
 using Ublk.Uring.Abi;
 using Ublk.Uring.Native;
@@ -16,6 +17,9 @@ internal sealed class VirtioBlkDevice : IDisposable
     /// <summary>Requests in flight over all queues. Further ones wait in their rings.</summary>
     public const int MaxRequests = 128;
 
+    // Further requests wait in their rings, so that a pause has little to wait for.
+    private const long MaxTakenBytes = 128 << 20;
+
     // A queue's poll, and the one that it has just replaced.
     private const int MaxPolls = 2 * VirtioBlkConfig.MaxQueues;
 
@@ -31,7 +35,11 @@ internal sealed class VirtioBlkDevice : IDisposable
     private TaskCompletionSource? _idle;
     private int _turn;
     private int _pollsInFlight;
+    private long _takenBytes;
     private bool _hasWarned;
+
+    // Nothing new is taken until a pause is paid for, or a guest could escape its limits by resets.
+    private bool _owesForPause;
 
     public VirtioBlkDevice(Loop loop, VhostUserExport export)
     {
@@ -69,7 +77,23 @@ internal sealed class VirtioBlkDevice : IDisposable
     /// <summary>Whether new and failed requests are left to the next daemon.</summary>
     public bool IsLeaving { get; set; }
 
+    /// <summary>Whether its front-end has gone, so that it must not touch the guest's memory.</summary>
+    public bool IsAbandoned { get; private set; }
+
+    /// <summary>Whether it takes no request, because those of an earlier front-end have not ended.</summary>
+    public bool HasPredecessor
+    {
+        get;
+        set
+        {
+            field = value;
+            ScheduleStep();
+        }
+    }
+
     public bool HasStartedQueue => _polls.Count > 0;
+
+    private LimitedTarget? Limiter => Target as LimitedTarget;
 
     /// <summary>Whether the guest has accepted a feature.</summary>
     public bool Has(VirtioFeatures feature) => (Features & feature) == feature;
@@ -116,6 +140,8 @@ internal sealed class VirtioBlkDevice : IDisposable
     public Task PauseAsync()
     {
         _idle = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        _owesForPause |= _taken.Count > 0;
+        Limiter?.SetLifted(!IsAbandoned);
         ScheduleStep();
         return _idle.Task;
     }
@@ -123,7 +149,28 @@ internal sealed class VirtioBlkDevice : IDisposable
     public void Resume()
     {
         _idle = null;
+        Limiter?.SetLifted(false);
         ScheduleStep();
+    }
+
+    public void Tick()
+    {
+        if (_owesForPause)
+        {
+            ScheduleStep();
+        }
+    }
+
+    /// <summary>
+    /// Like <see cref="CloseAsync"/>, but it begins and answers nothing more. A front-end that comes back has
+    /// its requests repeated, as after a crash.
+    /// </summary>
+    public Task AbandonAsync()
+    {
+        IsAbandoned = true;
+        Limiter?.DropAbandoned();
+        Pool.LookAgain();
+        return CloseAsync();
     }
 
     /// <summary>Completes when it may be disposed.</summary>
@@ -195,7 +242,10 @@ internal sealed class VirtioBlkDevice : IDisposable
         }
 
         TakeRequests();
-        if (_idle is not null && _taken.Count == 0 && _pollsInFlight == _polls.Count)
+
+        // A started queue may have requests that are in flight at the predecessor.
+        bool isIdle = _taken.Count == 0 && !(HasPredecessor && HasStartedQueue);
+        if (_idle is not null && isIdle && _pollsInFlight == _polls.Count)
         {
             _ = _idle.TrySetResult();
         }
@@ -211,6 +261,7 @@ internal sealed class VirtioBlkDevice : IDisposable
             if (request.HasEnded && (kept == 0 || !Memory.IsLogged))
             {
                 request.Answer();
+                _takenBytes -= request.LengthBytes;
                 _free.Push(request);
             }
             else
@@ -230,14 +281,28 @@ internal sealed class VirtioBlkDevice : IDisposable
 
     private void TakeRequests()
     {
-        int queues = IsLeaving || Memory.LacksLog ? 0 : _queues.Count;
+        int queues = IsLeaving || IsAbandoned || HasPredecessor || Memory.LacksLog ? 0 : _queues.Count;
+        long before = _takenBytes;
+        _owesForPause = _owesForPause && (_idle is not null || Limiter is { IsInDebt: true });
         for (int empty = 0; empty < queues && _free.TryPeek(out VirtioBlkRequest? request);)
         {
+            if (_takenBytes >= MaxTakenBytes)
+            {
+                return;
+            }
+
+            if (_takenBytes - before >= BulkScheduler.RoundBytes)
+            {
+                ScheduleStep(); // A write is copied when it is taken.
+                return;
+            }
+
             Virtqueue queue = _queues[_turn = (_turn + 1) % queues];
             try
             {
-                if (request.TryBegin(queue, takesNew: _idle is null))
+                if (request.TryBegin(queue, takesNew: _idle is null && !_owesForPause))
                 {
+                    _takenBytes += request.LengthBytes;
                     _taken.Add(_free.Pop());
                     empty = 0;
                     continue;

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using Ublk.Frontend.Targets;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
 
@@ -8,7 +9,7 @@ namespace Ublk.Frontend.VhostUser;
 /// A slot for one request of a guest at a time. A long one goes to the target in pieces, one after the other.
 /// Used on the loop's thread. Source: virtio 1.2, section 5.2.6.
 /// </summary>
-internal sealed class VirtioBlkRequest(VirtioBlkDevice device, int slot) : IBlockCompletion, IPayloadWaiter
+internal sealed class VirtioBlkRequest(VirtioBlkDevice device, int slot) : IClientCompletion, IPayloadWaiter
 {
     public const int IdBytes = 20;
 
@@ -16,6 +17,10 @@ internal sealed class VirtioBlkRequest(VirtioBlkDevice device, int slot) : IBloc
     private const byte Ok = 0, IoError = 1, Unsupported = 2;
     private const int HeaderBytes = 16, RangeBytes = 16;
     private const uint MayUnmap = 1;
+
+    // No chain may be longer. A lower bound needs the feature SIZE_MAX, and a guest that has seen that could
+    // not migrate to a node with an older release.
+    private const long MaxTransferBytes = uint.MaxValue;
 
     private readonly DescriptorChain _chain = new(device.Memory);
     private Virtqueue _queue = null!;
@@ -29,6 +34,8 @@ internal sealed class VirtioBlkRequest(VirtioBlkDevice device, int slot) : IBloc
 
     /// <summary>Whether it waits only for <see cref="Answer"/>.</summary>
     public bool HasEnded { get; private set; }
+
+    public long LengthBytes => _chain.LengthBytes;
 
     /// <summary>Begins the next request of a queue; false if it has none.</summary>
     /// <exception cref="VhostUserException">The guest has broken a rule.</exception>
@@ -69,6 +76,7 @@ internal sealed class VirtioBlkRequest(VirtioBlkDevice device, int slot) : IBloc
     public void Continue()
     {
         IoBuffer piece = _left.Buffer;
+        _status = device.IsAbandoned ? BlockStatus.Gone : _status;
         if (piece is { IsMemory: true, LengthBytes: > 0 })
         {
             bool hasRead = _status == BlockStatus.Ok && _left.Operation == BlockOperation.Read;
@@ -94,6 +102,11 @@ internal sealed class VirtioBlkRequest(VirtioBlkDevice device, int slot) : IBloc
 
     public void Answer()
     {
+        if (device.IsAbandoned)
+        {
+            return;
+        }
+
         // The next daemon repeats what has failed because this one is leaving. If answers must keep their
         // order, it repeats everything.
         if (!device.IsLeaving || (_status == BlockStatus.Ok && !device.Memory.IsLogged))
@@ -115,8 +128,16 @@ internal sealed class VirtioBlkRequest(VirtioBlkDevice device, int slot) : IBloc
         device.OnReady(this);
     }
 
+    bool IClientCompletion.IsAbandoned(ulong token) => device.IsAbandoned;
+
     public bool TryContinue()
     {
+        if (device.IsAbandoned)
+        {
+            device.OnReady(this);
+            return true;
+        }
+
         IoBuffer buffer = default;
         int length = (int)Math.Min(_left.LengthBytes, PayloadPool.MaxBlockBytes);
         bool hasData = _left.Operation is BlockOperation.Read or BlockOperation.Write;
@@ -163,9 +184,9 @@ internal sealed class VirtioBlkRequest(VirtioBlkDevice device, int slot) : IBloc
         {
             case In when given == 0:
                 _isDirect = device.ReadsDirectly;
-                return Prepare(BlockOperation.Read, header[8..], room, long.MaxValue);
+                return Prepare(BlockOperation.Read, header[8..], room, MaxTransferBytes);
             case Out when room == 0:
-                return Prepare(BlockOperation.Write, header[8..], given, long.MaxValue);
+                return Prepare(BlockOperation.Write, header[8..], given, MaxTransferBytes);
             case Flush:
                 _left = _left with { Operation = BlockOperation.Flush };
                 return BlockStatus.Ok;

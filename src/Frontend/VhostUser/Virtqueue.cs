@@ -56,6 +56,9 @@ internal sealed class Virtqueue(int index, GuestMemory memory) : IDisposable
         _size = size <= MaxSize && BitOperations.IsPow2(size) ? (int)size : 0;
     }
 
+    /// <summary>It holds only until the start: the used ring and the region know it after a crash.</summary>
+    public void SetBase(ushort next) => NextAvailable = IsStarted ? NextAvailable : next;
+
     /// <summary>
     /// Finds its parts, after its addresses or the memory have changed. QEMU replaces a region with two
     /// messages, so a request that named no memory between them is tried again.

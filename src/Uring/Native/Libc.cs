@@ -34,6 +34,7 @@ internal static unsafe partial class Libc
     public const int SeekData = 3;
     public const int SeekHole = 4;
 
+    public const int ProtectNone = 0;
     public const int ProtectRead = 1;
     public const int ProtectWrite = 2;
     public const int MapShared = 1;
@@ -275,6 +276,7 @@ internal struct FileStatus
     public const ushort TypeSocket = 0xC000;
 
     [FieldOffset(0)] public uint Mask;
+    [FieldOffset(4)] public uint BlockBytes;
     [FieldOffset(28)] public ushort Mode;
     [FieldOffset(32)] public ulong Inode;
     [FieldOffset(40)] public ulong Size;

@@ -64,10 +64,10 @@ public sealed unsafe class MemoryMapping : SafeHandle
     }
 
     /// <summary>Maps another process's memory: not populated, locked, inherited or dumped.</summary>
-    internal static MemoryMapping OpenForeign(FileHandle file, long lengthBytes)
+    internal static MemoryMapping OpenForeign(FileHandle file, long offsetBytes, long lengthBytes)
     {
         MemoryMapping mapping = Create(lengthBytes, Libc.ProtectRead | Libc.ProtectWrite,
-            Libc.MapShared | Libc.MapNoReserve, file.Fd, 0, "shared memory");
+            Libc.MapShared | Libc.MapNoReserve, file.Fd, offsetBytes, "shared memory");
         _ = Libc.Unlock(mapping.handle, (nuint)lengthBytes);
         _ = Libc.Advise(mapping.handle, (nuint)lengthBytes, AdviceDontFork);
         _ = Libc.Advise(mapping.handle, (nuint)lengthBytes, AdviceDontDump);
@@ -121,6 +121,15 @@ public sealed unsafe class MemoryMapping : SafeHandle
         {
             _ = Libc.Advise((nint)start, (nuint)(end - start), AdviceDontNeedLocked);
         }
+    }
+
+    /// <summary>Gives up its file, but keeps its addresses, at which every access then fails.</summary>
+    internal void Vacate()
+    {
+        // This does the slow part without the lock that would stop the page faults of other threads.
+        _ = Libc.Advise(handle, (nuint)LengthBytes, AdviceDontNeedLocked);
+        _ = Libc.Map(handle, (nuint)LengthBytes, Libc.ProtectNone,
+            Libc.MapPrivate | Libc.MapAnonymous | Libc.MapFixed | Libc.MapNoReserve, -1, 0);
     }
 
     /// <inheritdoc/>

@@ -41,6 +41,10 @@ public static unsafe class PassedFiles
         }
     }
 
+    /// <summary>Whether the peer has closed a unix socket, or reset a TCP connection.</summary>
+    public static bool HasHungUp(Socket socket) =>
+        Send(socket.SafeHandle, [], []) is -Errno.EPIPE or -Errno.ECONNRESET;
+
     /// <summary>Sends bytes, and files with them; returns the bytes sent, or −errno.</summary>
     /// <param name="socket">A socket of this process, or one that was passed to it.</param>
     public static int Send(

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
 using Ublk.Uring;
+using Ublk.Uring.Native;
 
 namespace Ublk.Wire.Transport;
 
@@ -180,6 +181,9 @@ public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportM
             throw;
         }
     }
+
+    /// <summary>Whether nothing can be sent any more. It asks the kernel. On the loop's thread.</summary>
+    public bool IsBroken() => _isClosed || CloseReason is not null || PassedFiles.HasHungUp(_socket);
 
     /// <inheritdoc/>
     void ITransportMember.End(ConnectionAbortedException reason) => Abort(reason);

@@ -67,6 +67,9 @@ public sealed class TestFrontend : IDisposable
         return _socket;
     }
 
+    /// <summary>Closes the connection, as a killed hypervisor does.</summary>
+    public void Disconnect() => _socket!.Dispose();
+
     /// <summary>Sets the device up, and starts its queues.</summary>
     public void Start()
     {

@@ -2,10 +2,12 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Frontend.Nbd;
+using Ublk.Frontend.Targets;
 using Ublk.Testing;
 using Ublk.Tests.Unit.Uring;
 using Ublk.Tests.Unit.Wire.Transport;
 using Ublk.Uring;
+using Ublk.Wire.Blocks;
 using Ublk.Wire.Transport;
 using Xunit;
 using static Ublk.Tests.Unit.Nbd.NbdClientBytes;
@@ -121,6 +123,31 @@ public sealed class NbdServerTests : IDisposable
         Assert.Equal(_pool.CapacityBytes, _pool.FreeBytes);
     }
 
+    // Its second read waits for memory, so the server neither receives nor sends when the client goes.
+    [Fact]
+    public void AClientsWorkEndsWithItAndThatOfOthersStays()
+    {
+        var volume = new SwitchedTarget(_target.Limits, _target.SizeBytes);
+        volume.Open(_target);
+        var limited = new LimitedTarget(volume, _world.Loop);
+        limited.Set(0, bytesPerSecond: 1, TimeSpan.Zero);
+        Start(new NbdServerOptions(), target: limited);
+        using Socket leaving = Negotiated();
+        using Socket staying = Negotiated();
+        byte[] read = Request(NbdReplyStyle.Simple, NbdCommand.Read, 1, 0, 4 << 20);
+        Send(leaving, read, read, read);
+        _world.Loop.Until(() => limited.WaitingCount == 3);
+        Send(staying, Request(NbdReplyStyle.Simple, NbdCommand.Write, 1, 0, 512, 0, Pattern.Bytes(512)));
+        staying.Shutdown(SocketShutdown.Send);
+        _world.Loop.Until(() => limited.WaitingCount == 4);
+        leaving.Dispose();
+        _world.Loop.Until(() => _server!.ConnectionCount == 1);
+        limited.Dispose();
+        _ = Receive(staying, 16);
+        Assert.Equal(Pattern.Bytes(512), _target.Bytes[..512]);
+        Assert.Equal((2, _pool.CapacityBytes), (_target.SubmitCount, _pool.FreeBytes));
+    }
+
     // Bad connections leak nothing, and do not affect clients that are being served.
     [Fact]
     public void BadConnectionsLeaveNothingBehind()
@@ -186,10 +213,10 @@ public sealed class NbdServerTests : IDisposable
         far.Abort(new ConnectionAbortedException("the test ends"));
     }
 
-    private void Start(NbdServerOptions options, bool isUnix = true)
+    private void Start(NbdServerOptions options, bool isUnix = true, IBlockTarget? target = null)
     {
-        _server = new NbdServer(_world.Loop, _pool, [new NbdExport("disk", "", _target, 64)], options,
-            TimeProvider.System);
+        _server = new NbdServer(_world.Loop, _pool, [new NbdExport("disk", "", target ?? _target, 64)],
+            options, TimeProvider.System);
         EndPoint endPoint = isUnix ? new UnixDomainSocketEndPoint(_directory.File("nbd"))
             : new IPEndPoint(IPAddress.Loopback, 0);
         _listener = _world.Run(new RingConnectionListenerFactory(_world.Transport, new RingListenerOptions())

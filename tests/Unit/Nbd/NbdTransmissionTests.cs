@@ -271,6 +271,22 @@ public sealed class NbdTransmissionTests
         Assert.True(world.IsWhole);
     }
 
+    [Theory]
+    [InlineData(true, 4)]
+    [InlineData(false, 1)]
+    public void AChangeOutlivesItsClientOnlyAfterAnOrderlyDisconnect(bool isOrderly, int steps)
+    {
+        using var world = new NbdWorld();
+        world.Target.IsManual = true;
+        NbdClient client = world.Connect();
+        client.Send(NbdCommand.WriteZeroes, 1, 0, 16 * Mebibyte);
+        client.Send(isOrderly ? Bytes(NbdCommand.Disconnect, 2, 0, 0) : []);
+        client.Server.Abandon();
+        world.Target.CompleteAll();
+        Assert.Equal((steps, isOrderly ? 1 : 0), (world.Target.SubmitCount, client.Receive().Count));
+        Assert.True(client.Run.IsCompletedSuccessfully && world.IsWhole);
+    }
+
     [Fact]
     public void ABreakLosesNoMemory()
     {

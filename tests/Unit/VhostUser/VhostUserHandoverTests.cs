@@ -136,6 +136,42 @@ public sealed class VhostUserHandoverTests : VhostUserRig
                 .Where(page => page < Guest.Rings[1].StatusOf(0) / 4096 - 4 || page >= Data / 4096));
     }
 
+    // QEMU refuses to migrate a guest to a node that lacks one of its features.
+    [Fact]
+    public void TheFeaturesAreThoseOfOlderReleases()
+    {
+        _ = Serve(new ModelTarget(DiskBytes, Limits));
+        Assert.Equal(0x1_7400_7644ul, Guest.Offered);
+    }
+
+    [Fact]
+    public void CloudHypervisorGetsItsConfigurationAndItsLog()
+    {
+        Guest.Declined = 0;
+        _ = Serve(new ModelTarget(DiskBytes, Limits));
+        byte[] config = Guest.Ask(24, [.. TestFrontend.Words(0x100 | 60ul << 32), .. new byte[64]]);
+        Assert.Equal(
+            (0x100, DiskBytes / 512), (BitConverter.ToInt32(config), BitConverter.ToInt64(config, 12)));
+
+        // The page of the read is in the last byte of the log, which begins a word.
+        const int Page = 1024, LogBytes = Page / 8 + 1;
+        using FileHandle log = PassedFiles.CreateMemory("log", LogBytes);
+        Guest.Send(6, TestFrontend.Words(LogBytes, 0), log);
+        Assert.Equal(TestFrontend.Words(LogBytes, 0), Guest.Receive());
+        Assert.Equal(Ok, Ring.Request(In, 0, (Page * 4096 - (int)TestFrontend.GuestBase, 512)));
+        byte[] last = new byte[1];
+        _ = log.ReadAt(last, LogBytes - 1);
+        Assert.Equal(1, last[0]);
+    }
+
+    [Fact]
+    public void ARingThatHasNotStartedKeepsItsBase()
+    {
+        _ = Serve(new ModelTarget(DiskBytes, Limits));
+        Guest.Tell(10, TestFrontend.Words(2 | 77ul << 32));
+        Assert.Equal(TestFrontend.Words(2 | 77ul << 32), Guest.Ask(11, TestFrontend.Words(2)));
+    }
+
     [Fact]
     public async Task AnswersKeepTheirOrderDuringAMigration()
     {

@@ -2,6 +2,7 @@ using Ublk.Frontend.Targets;
 using Ublk.Frontend.VhostUser;
 using Ublk.Testing;
 using Ublk.Testing.VhostUser;
+using Ublk.Uring.Native;
 using Ublk.Wire.Blocks;
 using Xunit;
 
@@ -70,6 +71,23 @@ public sealed class VirtioBlkTests : VhostUserRig
         Assert.Equal(IoError, Ring.Request(Out, sector, (Data, length)));
         Assert.Equal(IoError, Ring.Request(In, sector, (Data, length)));
         Assert.Equal(0, disk.SubmitCount);
+    }
+
+    // Mapped as a whole for each region, the file would not fit the address space.
+    [Fact]
+    public void ManyRegionsShareAHugeFile()
+    {
+        const int Regions = 200, Inside = 512;
+        ModelTarget disk = Serve(new ModelTarget(DiskBytes, Limits));
+        using FileHandle file = PassedFiles.CreateMemory("slots", 1L << 40);
+        for (int slot = 0; slot < Regions; slot++)
+        {
+            (int address, long offset) = (TestFrontend.MemoryBytes + slot * 4096, Inside + slot * (4L << 30));
+            _ = file.WriteAt([(byte)slot], offset + 4095);
+            ulong start = TestFrontend.GuestBase + (uint)address;
+            Guest.Tell(37, TestFrontend.Words(0, start, 4096, 0, (ulong)offset), file);
+            Assert.Equal((Ok, slot), (Ring.Request(Out, 0, (address, 4096)), disk.Bytes[4095]));
+        }
     }
 
     [Fact]
