@@ -174,6 +174,10 @@ internal sealed record CreateVolume(
 
     /// <summary>The snapshot that each replica clones from a copy on its disk; null for none.</summary>
     public RestoreRecord? Original { get; init; }
+
+    /// <inheritdoc cref="VolumeRecord.HasHashedSerial"/>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool HasHashedSerial { get; init; }
 }
 
 /// <summary>A replica to create.</summary>

@@ -38,7 +38,10 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Invalid, problem);
         }
 
-        VolumeRecord renamed = volume with { Name = rename.Name, Version = state.Revision + 1 };
+        VolumeRecord renamed = volume with
+        {
+            Name = rename.Name, HasHashedSerial = rename.HasHashedSerial, Version = state.Revision + 1,
+        };
         JobRecord? busy =
             state.Jobs.FirstOrDefault(job => job.Steps is [var step, ..] && step.Volume == volume.Id);
         if (state.Volume(rename.Name) is not null)

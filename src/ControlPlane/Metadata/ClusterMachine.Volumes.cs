@@ -55,6 +55,7 @@ internal static partial class ClusterMachine
     {
         Name = create.Name,
         Id = create.Id,
+        HasHashedSerial = create.HasHashedSerial,
         BlockBytes = create.BlockBytes,
         HasChecksums = create.HasChecksums,
         Acknowledges = create.Acknowledges,

@@ -79,6 +79,9 @@ internal static class ClusterRules
     /// <summary>Level of <see cref="ReplaceNode.InheritsDisks"/> and <see cref="SetDisks.Moved"/>.</summary>
     public const int AdoptionLevel = 16;
 
+    /// <summary>Level of <see cref="VolumeRecord.HasHashedSerial"/>.</summary>
+    public const int SerialsLevel = AdoptionLevel;
+
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;
 

@@ -34,6 +34,8 @@ internal static class CommandLevels
     public static int? Listed(ClusterCommand command) => command switch
     {
         ReplaceNode { InheritsDisks: true } or SetDisks { Moved: not null } => ClusterRules.AdoptionLevel,
+        CreateVolume { HasHashedSerial: true } or RenameVolume { HasHashedSerial: true } =>
+            ClusterRules.SerialsLevel,
         FailOverVolumes => ClusterRules.ScaleLevel,
         ReportDamage or RecordRestore or AcceptLoss { Unfinished: not null } => ClusterRules.SafeguardsLevel,
         BeginRollback { Volumes: { } parts } when parts.Any(part => part is { Restore.IsFull: true }) =>

@@ -78,4 +78,9 @@ internal sealed record SetPolicies(string Volume, ulong Version, VolumePolicies?
 
 /// <summary>Gives a detached volume another name.</summary>
 /// <param name="Version">The expected version of the record.</param>
-internal sealed record RenameVolume(string Volume, ulong Version, string Name) : ClusterCommand;
+internal sealed record RenameVolume(string Volume, ulong Version, string Name) : ClusterCommand
+{
+    /// <inheritdoc cref="VolumeRecord.HasHashedSerial"/>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool HasHashedSerial { get; init; }
+}

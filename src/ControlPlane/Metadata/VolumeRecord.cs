@@ -81,6 +81,10 @@ internal sealed record VolumeRecord
     /// <summary>The identifier that replicas use, 32 hexadecimal digits.</summary>
     public required string Id { get; init; }
 
+    /// <summary>Whether its name has the second form of <see cref="SerialNumbers"/>.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool HasHashedSerial { get; init; }
+
     /// <summary>Logical block in bytes.</summary>
     public required int BlockBytes { get; init; }
 

@@ -80,6 +80,7 @@ internal sealed class VolumeService(
     {
         CreateVolume command =
             CommandFor(request, id, clone, await cluster.ReadForAsync(request.Name, cancellationToken));
+        command = command with { HasHashedSerial = await HashesSerialAsync(request.Name, cancellationToken) };
 
         // An operator who stops waiting must not leave the volume half created: it is finished or undone.
         _ = await cluster.ExecuteAsync(command, CancellationToken.None);
@@ -230,13 +231,21 @@ internal sealed class VolumeService(
 
         if (request.Name != volume)
         {
+            bool hashes = await HashesSerialAsync(request.Name, cancellationToken);
             await cluster.UpdateDetachedAsync(
-                record, now => new RenameVolume(volume, now.Version, request.Name), cancellationToken);
+                record,
+                now => new RenameVolume(volume, now.Version, request.Name) { HasHashedSerial = hashes },
+                cancellationToken);
             events.Add("volume-renamed", request.Name, $"volume {volume} is named {request.Name} now");
         }
 
         return await cluster.ChangedVolumeAsync(request.Name, cancellationToken);
     }
+
+    // A guest must see the same serial number on every node.
+    private async Task<bool> HashesSerialAsync(string name, CancellationToken cancellationToken) =>
+        SerialNumbers.IsTaken(cluster.Metadata.State, name) &&
+        await cluster.Node.Levels.AllKnowAsync(ClusterRules.SerialsLevel, cancellationToken);
 
     // A volume that may begin degraded also counts the nodes that take no replica just now.
     private static ReplicaGoal GoalOf(VolumeRequest request, ClusterState state)

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Nbd;
 using Ublk.Frontend.Ublk;
 using Ublk.Frontend.VhostUser;
@@ -96,8 +97,10 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
 
         if (VhostUserPathOf(request) is { } path)
         {
+            string serial = host.Metadata.State.Volume(request.Volume) is { } volume
+                ? SerialNumbers.Of(volume) : request.Volume;
             var export = new VhostUserExport(
-                target, pool, request.Volume, warning => VolumeLog.Warned(host.Log, request.Volume, warning));
+                target, pool, serial, warning => VolumeLog.Warned(host.Log, request.Volume, warning));
             _guest = await GuestSocket.StartAsync(
                 path, host.Run.GuestOf(request.Volume), loop, export, host.Time);
         }
@@ -134,10 +137,17 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
                 $"{count} NBD clients use volume {request.Volume}", "disconnect them first, or use --force");
         }
 
-        if (!isForced && _guest is { Server.IsInUse: true })
+        if (!isForced && _guest is { Server.IsConnected: true })
         {
             throw new CommandException(ExitCode.Busy,
                 $"a guest uses volume {request.Volume} through {VhostUser}", "stop it first, or use --force");
+        }
+
+        if (!isForced && _guest is { Server.IsInUse: true })
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"the guest of volume {request.Volume} has gone, but its last requests have not ended",
+                $"see 'qublk volume explain {request.Volume}', or use --force");
         }
 
         if (request.VhostUser is not null)

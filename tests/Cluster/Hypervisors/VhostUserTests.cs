@@ -1,3 +1,4 @@
+using System.Text;
 using Ublk.Testing;
 using Ublk.Testing.VhostUser;
 using Ublk.Tests.Cluster.Snapshots;
@@ -8,7 +9,7 @@ namespace Ublk.Tests.Cluster.Hypervisors;
 /// <summary>A guest on real daemons. <see cref="TestFrontend"/> takes the part of QEMU.</summary>
 public sealed class VhostUserTests : IDisposable
 {
-    private const uint In = 0, Out = 1;
+    private const uint In = 0, Out = 1, GetId = 8;
     private const byte Ok = 0, IoError = 1;
     private const int Block = 4096, Usage = 2, Busy = 6;
 
@@ -91,19 +92,91 @@ public sealed class VhostUserTests : IDisposable
         });
     }
 
+    [Fact]
+    public async Task ADeadGuestsMemoryIsFreedWithoutAQuorum()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode host = cluster.Alpha;
+            bool IsMapped() =>
+                File.ReadAllText($"/proc/{host.ProcessId}/maps")
+                    .Contains("memfd:guest", StringComparison.Ordinal);
+            await host.DoAsync("volume", "create", "db", "--size", "16M");
+            await host.DoAsync("volume", "attach", "db", "--vhost-user");
+            string socket = await ConnectAsync(host);
+            Assert.True(IsMapped());
+
+            // The read waits for the write, and reaches the kernel when its memory has gone.
+            cluster.Beta.Freeze();
+            cluster.Gamma.Freeze();
+            BeginWrite(1);
+            Ring.Prepare(2, In, Block / 512, (TestRing.Data, Block));
+            Ring.Offer(2);
+            await Wait.UntilAsync(() => Ring.Word(TestRing.Used + 4 + 8 * TestRing.Size) == 2);
+            _guest.Disconnect();
+            await Wait.UntilAsync(() => !IsMapped());
+
+            _ = _guest.Connect(socket);
+            _guest.Start();
+            cluster.Beta.Thaw();
+            cluster.Gamma.Thaw();
+            Assert.Equal([(1, Ok), (2, Ok)], Enumerable.Range(0, 2).Select(_ => Ring.Take()).Order());
+            Assert.Equal(Ok, Ring.Request(In, Block / 512, (TestRing.Data, Block)));
+            Assert.Equal(Block, _guest.Memory.Slice(TestRing.Data, Block).Count((byte)1));
+        });
+    }
+
+    [Fact]
+    public async Task NamesThatBeginAlikeGetDistinctSerialsWhichARestoreKeeps()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode host = cluster.Alpha;
+            (string Name, string Serial)[] disks =
+            [
+                ("production-database-data", "production-database-"),
+                ("production-database-wal", "a9ad00b41d3c8f5bcf5f"),
+            ];
+            foreach ((string name, string serial) in disks)
+            {
+                await host.DoAsync("volume", "create", name, "--size", "16M");
+                Assert.Equal(serial, await SerialAsync(host, name));
+                await host.DoAsync("volume", "create", $"{name}-restored", "--size", "16M");
+                await host.DoAsync("volume", "rename", name, $"{name}-old");
+                await host.DoAsync("volume", "rename", $"{name}-restored", name);
+                Assert.Equal(serial, await SerialAsync(host, name));
+            }
+        });
+    }
+
     public void Dispose() => _guest.Dispose();
 
-    private async Task ConnectAsync(TestNode host)
+    private static async Task<string> SerialAsync(TestNode host, string name)
+    {
+        using var guest = new TestFrontend();
+        await host.DoAsync("volume", "attach", name, "--vhost-user");
+        _ = await ConnectAsync(host, guest, name);
+        Assert.Equal(Ok, guest.Rings[0].Request(GetId, 0, (TestRing.Data, 20)));
+        await host.DoAsync("volume", "detach", name, "--force", "--yes");
+        return Encoding.UTF8.GetString(guest.Memory.Slice(TestRing.Data, 20));
+    }
+
+    private Task<string> ConnectAsync(TestNode host) => ConnectAsync(host, _guest, "db");
+
+    private static async Task<string> ConnectAsync(TestNode host, TestFrontend guest, string name)
     {
         string? socket = null;
         await TestCluster.UntilVolumeAsync(
-            host, "db",
+            host, name,
             volume => volume.TryGetProperty("attachment", out var attachment) &&
                 attachment.TryGetProperty("vhostUser", out var path) &&
                 (socket = path.GetString()) is not null,
             "it has a socket");
-        _ = _guest.Connect(socket!);
-        _guest.Start();
+        _ = guest.Connect(socket!);
+        guest.Start();
+        return socket!;
     }
 
     private void BeginWrite(byte block)
