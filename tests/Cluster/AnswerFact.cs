@@ -18,7 +18,7 @@ internal sealed record AnswerFact(string Name, string Value, string Kind = "")
     private static readonly string[] s_counts =
     [
         "revision", "version", "epoch", "configuration", "missingRegions", "progress", "totalBytes",
-        "freeBytes",
+        "freeBytes", "allocatedBytes",
     ];
 
     /// <summary>The name and the value.</summary>

@@ -49,6 +49,9 @@ internal sealed record ReplicaView
     /// <summary>Corruption found on its disk; null if there is none.</summary>
     public string? Damage { get; init; }
 
+    /// <summary>The space that its image takes, with shared blocks; null if unknown.</summary>
+    public long? AllocatedBytes { get; init; }
+
     /// <summary>Whether it is in sync or, in a detached volume, known to lack nothing.</summary>
     public bool IsWell() =>
         this is { Stage: ReplicaStage.InSync } or { Stage: ReplicaStage.Open, Problem: null };

@@ -395,6 +395,7 @@ internal sealed class ObservedCluster
                 ? (regions * StoreFormat.RegionBytes + rate - 1) / rate : null,
             Problem = ProblemOf(replica, status, place),
             Damage = status?.Damage ?? place?.Damage ?? volume.DamageOf(replica.Id),
+            AllocatedBytes = status?.AllocatedBytes,
         };
     }
 
