@@ -90,10 +90,17 @@ prepare_kernel() {
 # LVM's files belong to its package, and the host may use LVM on a volume. So the operator sets the filter.
 report_lvm() {
     lvm=$(lvmconfig --typeconfig full devices 2>/dev/null) || return 0
-    case $lvm in *ublkb* | *use_devicesfile=1*) return 0 ;; esac
+    case $lvm in
+        *ublkb*nbd* | *nbd*ublkb* | *use_devicesfile=1*) return 0 ;;
+        *ublkb*)
+            say "warning: LVM's filter does not hide /dev/nbd*, which volumes get without the ublk driver." \
+                "Add \"r|^/dev/nbd|\" to the filter in /etc/lvm that names ublkb."
+            return 0
+            ;;
+    esac
     say "warning: LVM reads every volume's device, so its commands and a shutdown hang while a volume waits." \
         "Unless this host uses LVM on a volume, run:" \
-        "  echo 'devices { filter = [ \"r|^/dev/ublkb|\" ] }' >>/etc/lvm/lvmlocal.conf"
+        "  echo 'devices { filter = [ \"r|^/dev/ublkb|\", \"r|^/dev/nbd|\" ] }' >>/etc/lvm/lvmlocal.conf"
 }
 
 report_failed_start() { say "the daemon did not start; see 'journalctl -u qublk'"; }
