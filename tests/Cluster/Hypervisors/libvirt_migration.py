@@ -1,5 +1,6 @@
 """Two libvirt daemons with the hook and the domains of deploy/libvirt, steered by virsh alone. See rig.py."""
 import json
+import re
 import subprocess
 
 from rig import HERE, VOLUME, Guest, arguments, attempt, run, say, until
@@ -30,6 +31,13 @@ class Host:
         done = attempt('virsh', '--connect', self.uri, *words)
         assert done.returncode != 0 and reason in done.stderr, f'{words}: {done.stdout}{done.stderr}'
         say(f'virsh {words[0]} fails on {self.node.name}: {done.stderr.strip()}')
+
+    def plug(self, *words, refusal=''):
+        """Runs the hook as a command, in this host's namespaces."""
+        spaces = f'/proc/{self.process.pid}/ns'
+        done = attempt('nsenter', f'--mount={spaces}/mnt', f'--pid={spaces}/pid_for_children',
+                       '/etc/libvirt/hooks/qemu.d/qublk', *words)
+        assert bool(done.returncode) == bool(refusal) and refusal in done.stderr, f'{words}: {done.stderr}'
 
     def start(self):
         guest.boots += 1
@@ -90,7 +98,7 @@ def start_behind(claim, host):
     """Another guest that is still starting keeps the volume, unless its libvirtd has ended."""
     (host.claims / 'other.json').write_text(json.dumps(claim))
     host.refuses('is used by guest other', 'start', 'guest')
-    (host.claims / 'other.json').write_text(json.dumps({**claim, 'libvirtd': claim['libvirtd'] + 1}))
+    (host.claims / 'other.json').write_text(json.dumps({**claim, 'libvirtd': 0}))
     host.start()
 
 
@@ -102,6 +110,65 @@ def fail_to_start(host, domain):
         (work / 'wrong.xml').write_text(domain.read_text().replace(right, wrong))
         host.refuses(reason, 'create', work / 'wrong.xml')
     assert host.node.volume().get('attachment') is None
+
+
+def write_disk(name, target, extra=''):
+    disk = re.search('<disk .*</disk>', (work / 'guest.xml').read_text(), re.DOTALL)[0]
+    (work / name).write_text(disk.replace("<target dev='vda' bus='virtio'/>", f'<target {target}/>{extra}'))
+    return work / name
+
+
+def write_idle_domain(name, disk=''):
+    """For a guest that stays paused. A SCSI disk can be unplugged without its help."""
+    text = (work / 'guest.xml').read_text().replace('<name>guest<', f'<name>{name}<')
+    devices = f"<devices><controller type='scsi' model='virtio-scsi'/>{disk}</devices>"
+    text = re.sub('<devices>.*</devices>', devices, text.replace(f'<uuid>{UUID}</uuid>', ''), flags=re.DOTALL)
+    (work / f'{name}.xml').write_text(text)
+    return work / f'{name}.xml'
+
+
+def hot_plug(host):
+    disk = write_disk('disk.xml', "dev='vdb' bus='virtio'")
+    host.virsh('define', write_idle_domain('idle'))
+    host.plug('idle', 'attach-device', disk, refusal='no guest named idle runs')
+    host.virsh('start', '--paused', 'idle')
+    host.plug('idle', 'attach-device', work / 'hosts', refusal='is not XML')
+    host.plug('idle', 'attach-device', work / 'idle.xml', refusal='names no volume')
+    host.plug('idle', 'attach-device', write_disk('ide.xml', "dev='hda' bus='ide'"), refusal='has failed')
+    assert host.node.volume().get('attachment') is None
+
+    host.plug('idle', 'attach-device', disk, '--persistent')
+    assert VOLUME in host.virsh('dumpxml', '--inactive', 'idle')
+    host.plug('idle', 'attach-device', disk, refusal='already')
+    host.refuses('is used by guest idle', 'start', 'guest')
+    host.plug('idle', 'detach-device', disk, refusal='has not given up')
+    host.node.writes()
+    host.virsh('destroy', 'idle')
+    assert host.node.volume().get('attachment') is None
+
+
+def read_together(host, other):
+    disk = write_disk('disk.xml', "dev='sda' bus='scsi'", '<readonly/>')
+    host.virsh('create', '--paused', write_idle_domain('first', disk.read_text()))
+    assert host.node.volume()['attachment']['requested']['isReadOnly']
+    host.refuses('is used by guest first', 'start', 'guest')
+    host.virsh('create', '--paused', write_idle_domain('second'))
+    writable = write_disk('writable.xml', "dev='sda' bus='scsi'")
+    host.plug('second', 'attach-device', writable, refusal='is used by guest first')
+    host.plug('second', 'attach-device', disk)
+
+    host.virsh('migrate', '--live', 'first', other.uri)
+    other.virsh('create', '--paused', write_idle_domain('third', disk.read_text()))
+    other.virsh('destroy', 'first')
+    assert 'sharing' in host.node.volume()
+    other.virsh('destroy', 'third')
+    host.node.writes()
+    host.plug('second', 'detach-device', disk)
+    assert host.node.volume().get('attachment') is None
+
+    host.plug('second', 'attach-device', writable)
+    host.refuses('is used by guest second', 'create', '--paused', work / 'first.xml')
+    host.virsh('destroy', 'second')
 
 
 def main():
@@ -122,6 +189,12 @@ def main():
     alpha.destroy()
     start_behind(claim, beta)
     beta.destroy()
+    hot_plug(alpha)
+    if frontend == 'vhost-user':
+        disk = write_disk('disk.xml', "dev='vda' bus='virtio'", '<readonly/>')
+        alpha.refuses('readonly is not supported', 'create', write_idle_domain('first', disk.read_text()))
+    else:
+        read_together(alpha, beta)
     guest.check_images(nodes)
 
 
