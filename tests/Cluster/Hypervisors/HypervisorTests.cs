@@ -1,4 +1,5 @@
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Safeguards;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Hypervisors;
@@ -56,11 +57,39 @@ public sealed class HypervisorTests : IDisposable
             (node, i) => $"{DirectoryOf(node)},{cluster.Network.SpaceOf(i).Name}")));
     }
 
-    [Fact]
-    public Task TheProxmoxPluginMakesDisksFollowTheirGuest() => ProxmoxAsync("guests");
+    [Theory]
+    [InlineData("ext4")]
+    [InlineData("xfs")]
+    public Task TheProxmoxPluginMakesDisksFollowTheirGuest(string filesystem) =>
+        Trials.OnDisksAsync(3, filesystem, cluster => ProxmoxAsync(cluster, "guests"));
 
     [Fact]
-    public Task TheProxmoxPluginRollsBackAndClonesDisks() => ProxmoxAsync("snapshots");
+    public Task TheProxmoxPluginCopiesDisksOnExt4() =>
+        Trials.OnDisksAsync(3, "ext4", cluster => ProxmoxAsync(cluster, "snapshots", "streams"));
+
+    [Fact]
+    public Task TheProxmoxPluginSharesBlocksOnXfs() =>
+        Trials.OnDisksAsync(3, "xfs", cluster => ProxmoxAsync(cluster, "snapshots", "reflinks", "options"));
+
+    [Fact]
+    public Task TheProxmoxPluginCopesWithLittleSpaceAndAFrozenDaemon() =>
+        Trials.OnDisksAsync(3, "ext4", cluster => ProxmoxAsync(cluster, "space", "frozen"), "16M");
+
+    [Theory]
+    [InlineData("", "\"r|^/dev/ublkb|\", \"r|^/dev/nbd|\"")]
+    [InlineData("filter=r|^/dev/ublkb|", "does not hide /dev/nbd")]
+    [InlineData("filter=[r|^/dev/ublkb|,r|^/dev/nbd|]", "")]
+    [InlineData("use_devicesfile=1", "")]
+    public async Task ThePackageWarnsUnlessLvmIgnoresBothKindsOfDevice(string settings, string warning)
+    {
+        string said = await RunAsync(
+        [
+            "sh", "-c", "given=$1; lvmconfig() { echo \"$given\"; }; . \"$0\"; report_lvm 2>&1",
+            Path.Combine(Checkout.Root, "deploy", "package", "functions.sh"), settings,
+        ]);
+        Assert.Contains(warning, said, StringComparison.Ordinal);
+        Assert.Equal(warning.Length == 0, said.Length == 0);
+    }
 
     [Fact]
     public async Task ProxmoxGrowsACloudImageToATebibyte()
@@ -101,6 +130,7 @@ public sealed class HypervisorTests : IDisposable
     [Theory]
     [InlineData("fast.vm-100-disk-0", "ublkb1p2", true)]
     [InlineData("fast.vm-100-disk-0", "ublkb10", false)]
+    [InlineData("fast.base-100-disk-0", "ublkb1", true)]
     [InlineData("guest-disk", "ublkb1", true)]
     [InlineData("arriving", "ublkb1", true)]
     [InlineData("guest", "ublkb1", false)]
@@ -168,15 +198,11 @@ public sealed class HypervisorTests : IDisposable
 
     private static string DirectoryOf(TestNode node) => Path.GetDirectoryName(node.Run)!;
 
-    private async Task ProxmoxAsync(string half)
-    {
-        await using TestCluster cluster = await TestCluster.StartAsync();
-        await cluster.GuardAsync(() => RunAsync(
-        [
-            "perl", "-T", Path.Combine(s_scripts, "proxmox.t"), "nbd",
-            .. cluster.Nodes.Select(node => node.Run), $"{cluster.Beta.ProcessId}", half,
-        ]));
-    }
+    private Task<string> ProxmoxAsync(TestCluster cluster, params string[] parts) => RunAsync(
+    [
+        "perl", "-T", Path.Combine(s_scripts, "proxmox.t"), "nbd",
+        .. cluster.Nodes.Select(node => node.Run), $"{cluster.Beta.ProcessId}", .. parts,
+    ]);
 
     private Task<string> PythonAsync(string script, string frontend, IEnumerable<string> nodes) =>
         RunAsync(["/usr/bin/python3", "-B", Path.Combine(s_scripts, script), frontend, _work, .. nodes]);

@@ -1,6 +1,11 @@
-# Calls the storage plugin as Proxmox VE does, against the running daemons alpha, beta and gamma. Kills beta.
-# Usage: perl -T proxmox.t ublk|nbd RUN_OF_ALPHA RUN_OF_BETA RUN_OF_GAMMA PID_OF_BETA [guests|snapshots],
-# with qublk on the PATH. The last word leaves out the other half.
+# Calls the storage plugin as Proxmox VE does, against the running daemons alpha, beta and gamma.
+# Usage: perl -T proxmox.t ublk|nbd RUN_OF_ALPHA RUN_OF_BETA RUN_OF_GAMMA PID_OF_BETA PART..., with qublk on
+# the PATH. The parts are snapshots, streams, options, and these:
+#   reflinks    needs nodes on XFS
+#   space       needs nodes with equal disks of their own, without reflinks, and a snapshot-room of 16M
+#   containers  needs ublk, and mounts filesystems
+#   frozen      stops beta for a while
+#   guests      kills beta
 use strict;
 use warnings;
 
@@ -11,18 +16,19 @@ use JSON::PP;
 use POSIX ();
 use Test::More;
 
-my ($directory, $frontend, $victim, $half, %run);
-($directory, $ENV{PATH}, $frontend, @run{qw(alpha beta gamma)}, $victim, $half) =
+my ($directory, $frontend, $victim, %run, @parts);
+($directory, $ENV{PATH}, $frontend, @run{qw(alpha beta gamma)}, $victim, @parts) =
     map { /(.*)/ } dirname(__FILE__), $ENV{PATH}, @ARGV;
-$half //= 'both';
+my %runs = map { $_ => 1 } @parts;
 delete @ENV{qw(IFS CDPATH ENV BASH_ENV)};
 unshift @INC, $directory, "$directory/../../../deploy/proxmox";
 require ProxmoxStandIn;
+require ProxmoxTasks;
 require QublkPlugin;
 no warnings 'once';
 
 my $plugin = 'PVE::Storage::Custom::QublkPlugin';
-my $storage = { type => 'qublk', 'qublk-frontend' => $frontend };
+my $storage = ProxmoxTasks->new('qublk-frontend' => $frontend);
 my $disk = 'vm-100-disk-0';
 my $in_use = $frontend eq 'nbd' ? qr/NBD clients use/ : qr/in use/;
 
@@ -38,8 +44,23 @@ sub listed { return [sort map { $_->{volid} } on('gamma')->list_images($_[0], $s
 sub refused { like(eval { $_[0]->(); 'no error' } // $@, $_[1], "refused: $_[1]"); }
 
 sub ask_gamma {
-    on('gamma');
+    local $ENV{QUBLK_RUN_DIR} = $run{gamma};
     return decode_json(scalar qx(qublk @_ --json));
+}
+
+sub eventually {
+    my ($is_so, $what) = @_;
+    my $limit = time() + 120;
+    until ($is_so->()) {
+        return fail($what) if time() > $limit;
+        sleep(1);
+    }
+    pass($what);
+}
+
+sub storage_with {
+    my (%options) = @_;
+    return ProxmoxTasks->new(%$storage, map { ("qublk-$_" => $options{$_}) } keys %options);
 }
 
 sub held_by {
@@ -73,6 +94,7 @@ sub features {
         qw(snapshot clone template copy sparseinit rename replicate));
 }
 
+sub stream_of { return pack('Q<', length($_[0])) . $_[0]; }
 sub volumes { return [sort map { $_->{name} } ask_gamma('volume list')->@*]; }
 sub snapshots_of { return [sort map { $_->{name} } ask_gamma("snapshot list fast.$_[0]")->{snapshots}->@*]; }
 
@@ -134,7 +156,7 @@ subtest 'snapshots' => sub {
     holds(path_on('gamma', $own, 'a-b'), [2, 0, 0], 'a snapshot that has the name of an earlier one');
 
     refused(sub { $plugin->clone_image(@own, 201) }, qr/not a template's disk/);
-    my $clone = $plugin->clone_image(@own, 201, $longest);
+    my $clone = $storage->linked_clone($own, 201, $longest);
     $plugin->volume_snapshot_delete(@own, $_) for $longest, 'a-b', 'a-b';
     is_deeply(snapshots_of($own), ['pve-a-b.3'], 'deleted');
     is_deeply(volumes(), ["fast.$own", "fast.$clone"], 'with their views');
@@ -143,13 +165,13 @@ subtest 'snapshots' => sub {
     holds(path_on('alpha', $clone), [3, 0], 'a linked clone outlives its snapshot and its origin');
     $plugin->free_image('fast', $storage, $clone);
     is_deeply(volumes(), [], 'nothing is left');
-} if $half ne 'guests';
+} if $runs{snapshots};
 
 subtest 'a template' => sub {
     local %ProxmoxStandIn::guests = map { $_ => { node => 'alpha' } } 300 .. 303;
     my $own = on('alpha')->alloc_image('fast', $storage, 300, 'raw', undef, 1024);
     fill(path_on('alpha', $own), 7, 0);
-    my $base = $plugin->create_base('fast', $storage, $own);
+    my $base = $storage->qm_template($own);
     my @base = ($storage, 'fast', $base);
     is_deeply(listed('fast', 300), ['fast:base-300-disk-0']);
     is(features($base), 'clone copy sparseinit');
@@ -161,20 +183,194 @@ subtest 'a template' => sub {
     holds(path_on('gamma', $base), [7], 'a full clone reads it, on any host');
     ok(ask_gamma("volume show fast.$base")->{attachment}->{requested}->{isReadOnly}, 'it is read-only');
 
-    my $first = on('alpha')->clone_image(@base, 301);
+    on('alpha');
+    my $first = $storage->linked_clone($base, 301);
     fill(path_on('alpha', $first), 8, 0);
     $plugin->volume_resize(@base, 2 << 20, 0);
     $plugin->free_image('fast', $storage, $plugin->clone_image(@base, 303));
-    my $second = $plugin->clone_image(@base, 302);
+    # The cluster may still be copying to a new clone.
+    my $template = $storage->qm_template($plugin->clone_image(@base, 303));
+    my $given = $plugin->rename_volume($storage, 'fast', $plugin->clone_image(@base, 302), 303);
+    holds(path_on('alpha', $_), [7, 0], "a new clone becomes $_") for $template, $given =~ s/fast://r;
+    $storage->destroy(303, $template);
+    my $second = $storage->linked_clone($base, 302);
     $plugin->deactivate_volume('fast', $storage, $second);
+    $storage->destroy(300, $base);
     holds(path_on('alpha', $second), [7, 0], 'a linked clone has the size and the bytes of the template');
-    $plugin->free_image('fast', $storage, $base);
     holds(path_on('alpha', $first), [8], 'and then its own');
     $plugin->free_image('fast', $storage, $_) for $first, $second;
     is_deeply(volumes(), [], 'nothing is left');
-} if $half ne 'guests';
+} if $runs{snapshots};
 
-if ($half eq 'snapshots') {
+subtest 'snapshots and clones share blocks' => sub {
+    on('alpha');
+    for my $kind ($storage, storage_with('block-size' => 4096, checksums => 1)) {
+        my $own = $kind->allocate(400, 2048);
+        fill($kind->activate($own), 1, 0);
+        $plugin->volume_snapshot($kind, 'fast', $own, 'one');
+        is(ask_gamma("snapshot show fast.$own\@pve-one")->{method}, 'reflink');
+        my $path = $kind->activate($kind->linked_clone($own, 401, 'one'));
+        is(system(qw(qemu-io -f raw -t none -c), 'write -q -P 2 512 512', $path), 0, 'a sector is written');
+        ok($kind->send_disk('vm-401-disk-0') eq
+            stream_of("\1" x 512 . "\2" x 512 . "\1" x ((1 << 20) - 1024) . "\0" x (1 << 20)),
+            'to the clone');
+        holds($kind->activate($own), [1, 0], 'and not to its origin');
+        $kind->destroy($_) for 400, 401;
+    }
+} if $runs{reflinks};
+
+subtest 'import and export' => sub {
+    on('alpha');
+    my $bytes = pack('N*', 1 .. 300_000) . "\0" x (2 << 20) . 'end';
+    my $whole = stream_of($bytes . "\0" x (-length($bytes) % 512));
+    my $own = 'vm-500-disk-0';
+    is($storage->receive_disk($own, stream_of($bytes)), "fast:$own");
+    ok(!ask_gamma("volume show fast.$own")->{attachment}, 'any host may use it');
+    $plugin->volume_snapshot($storage, 'fast', $own, 'one');
+
+    my $other = stream_of("\3" x (1 << 20));
+    refused(sub { $storage->receive_disk($own, $other) }, qr/exists/);
+    refused(sub { $storage->receive_disk($own, $_, 1) }, qr/ends too early/) for '', substr($whole, 0, -1);
+    refused(sub { $storage->receive_disk($own, "$other+", 1) }, qr/longer than its header/);
+    refused(sub { $storage->receive_disk('debian.iso', $other, 1) }, qr/is not vm-VMID-NAME/);
+    refused(sub { $plugin->volume_import($storage, 'fast', undef, $own, 'zfs') }, qr/raw\+size, not zfs/);
+    is_deeply([$plugin->volume_export_formats($storage, 'fast', $own, undef, @$_)], [])
+        for ['one'], [undef, 1];
+
+    ok($storage->send_disk($own) eq $whole, 'the export has its bytes, in whole sectors');
+    fill($storage->activate($own), 9, 0);
+    ok($storage->send_disk($own, 'one') eq $whole, 'and so has that of its snapshot');
+    is_deeply(volumes(), ["fast.$own"], 'neither a failed import nor a view is left');
+    is($storage->receive_disk($own, $other, 1), 'fast:vm-500-disk-1', 'a name that is taken');
+    is($storage->receive_disk('base-500-Old_One', $other, 1), 'fast:base-500-disk-2', 'or does not fit');
+    holds($storage->activate($storage->linked_clone('base-500-disk-2', 500)), [3], 'an imported template');
+    $storage->destroy(500);
+} if $runs{streams};
+
+subtest 'options' => sub {
+    on('alpha');
+    my $rich = storage_with(
+        ack => 'durable', checksums => 1, 'block-size' => 4096, local => 'follow', scrub => 'weekly',
+        'limit-iops' => 5000, 'limit-bandwidth' => 100, 'limit-burst' => 30);
+    is_deeply([grep { !$plugin->options()->{$_} } keys %$rich], ['type'], 'all are declared');
+    my $base = $rich->qm_template($rich->allocate(600, 1024));
+    $rich->receive_disk('vm-600-imported', stream_of("\1" x 4096));
+    for my $made ($base, $rich->linked_clone($base, 600), 'vm-600-imported') {
+        $rich->activate($made);
+        my $volume = ask_gamma("volume show fast.$made");
+        is("@$volume{qw(acknowledges hasChecksums blockBytes local scrubSeconds)}",
+            'durable 1 4096 follow 604800');
+        is_deeply([@$volume{qw(limitIops limitBytesPerSecond limitBurstSeconds)}], [5000, 100 << 20, 30]);
+    }
+    is($plugin->volume_size_info($rich, 'fast', $rich->allocate(600, 1025)), 1025 << 10, 'an odd size stays');
+    $plugin->volume_resize($rich, 'fast', 'vm-600-imported', 5 << 10, 0);
+    is($plugin->volume_size_info($rich, 'fast', 'vm-600-imported'), 8 << 10, 'a disk grows by whole blocks');
+    storage_with('limit-burst' => 30)->allocate(600, 1024);
+    $rich->destroy(600);
+
+    my ($nbd, %content) = (storage_with(frontend => 'nbd'), content => { rootdir => 1 });
+    refused(sub { $plugin->on_add_hook('fast', { %$nbd, %content }) }, qr/containers need a device/);
+    refused(sub { $plugin->on_update_hook_full('fast', $nbd, \%content) }, qr/containers need a device/);
+} if $runs{options};
+
+subtest 'the size of other clusters' => sub {
+    my $space = sub { (totalBytes => $_[0], freeBytes => $_[0] - 10, promisedBytes => 20) };
+    my $status = sub {
+        my ($options, $overcommit, @nodes) = @_;
+        $_->{standing} //= 'active' for @nodes;
+        my $answer = encode_json({ node => 'alpha', overcommit => $overcommit, nodes => \@nodes });
+        no warnings 'redefine';
+        local *PVE::Tools::run_command = sub { my (undef, %with) = @_; $with{outfunc}->($answer); 0 };
+        return join(' ', ($plugin->status('fast', storage_with(%$options)))[0 .. 2]);
+    };
+    my @two = map { +{ $space->(100) } } 1, 2;
+    is($status->({}, 1, @two, { $space->(40), isWitness => 1 }), '100 70 10', 'a witness');
+    is($status->({}, 1, @two, { totalBytes => 0 }), '100 70 10', 'a silent node');
+    is($status->({}, 1, @two, { $space->(900) }), '100 70 10', 'a large node');
+    is($status->({ replicas => 2 }, 1, @two, { $space->(900) }), '200 140 20', 'with two replicas');
+    is($status->({}, 2, @two), '100 90 10', 'overcommitment');
+    my $mixed = { disks => [{ $space->(100) }, { $space->(50), class => 'nvme', keptFreeBytes => 5 }] };
+    is($status->({ class => 'nvme' }, 1, ($mixed) x 3, @two), '50 15 10', 'a class');
+    is($status->({ class => 'tape' }, 1, $mixed), '0 0 0', 'a class without disks');
+} if $runs{options};
+
+subtest 'space' => sub {
+    my (undef, $available, $used) = on('alpha')->status('fast', $storage);
+    my $own = 'vm-700-disk-0';
+    $storage->receive_disk($own, stream_of("\7" x (24 << 20) . "\0" x (40 << 20)));
+    eventually(sub { ($plugin->volume_size_info($storage, 'fast', $own))[2] >> 20 == 24 }, 'a thin import');
+    is($plugin->list_images('fast', $storage, 700)->[0]->{used} >> 20, 24, 'also in the list');
+    my @after = $plugin->status('fast', $storage);
+    cmp_ok($available - $after[1], '>=', 60 << 20, 'its size is no longer available');
+    ok(20 << 20 < $after[2] - $used < 60 << 20, 'but only its data is used');
+
+    my $base = $storage->qm_template($own);
+    local $SIG{__WARN__} = sub { like($_[0], qr/only full clones/) };
+    refused(sub { $storage->linked_clone($base, 701) }, qr/only full clones.*snapshot-room/s);
+    my $clone = $storage->qm_full_clone($base, 701);
+    holds($storage->activate($clone), [(7) x 24, (0) x 40], 'a template without space for a snapshot');
+    $storage->destroy($_) for 700, 701;
+} if $runs{space};
+
+subtest 'a container' => sub {
+    local %ProxmoxStandIn::guests = map { $_ => { node => 'alpha', type => 'lxc' } } 800, 801;
+    my ($root, $backup) = map { File::Temp::tempdir() } 1, 2;
+    my $write = sub { ProxmoxTasks::run("echo $_[0] >$root/file") };
+    on('alpha');
+    my $own = $storage->pct_create(800, 16 << 10);
+    $storage->pct_mount($own, $root);
+    $write->('first');
+    $storage->pct_snapshot($own, $root, $_) for qw(one vzdump);
+    $write->('second');
+    $storage->pct_mount($own, $backup, 'vzdump');
+    is(qx(cat $backup/file), "first\n", 'a backup reads the snapshot');
+    $storage->pct_end_backup($own, $backup);
+    is_deeply(volumes(), ["fast.$own"], 'and leaves no view');
+
+    my $grow = sub { $storage->pct_grow($own, 16 << 20, 'running') };
+    my ($major, $minor) = (POSIX::uname())[2] =~ /(\d+)\.(\d+)/;
+    if ($major * 100 + $minor >= 616) {
+        $grow->();
+    } else {
+        refused($grow, qr/shut the container down, then resize the disk by \+1M/);
+    }
+
+    $ProxmoxStandIn::guests{800}->{lock} = 'migrate';
+    refused(sub { path_on('beta', $own) }, qr/does not belong to this host/);
+    refused(sub { $storage->free($own) }, qr/in use|mounted/);
+    on('alpha');
+    $storage->pct_stop($own, $root);
+    $ProxmoxStandIn::guests{800}->@{qw(node lock)} = ('beta', undef);
+    on('beta');
+    $storage->pct_grow($own, 1 << 20);
+    $storage->pct_mount($own, $root);
+    is(qx(cat $root/file), "second\n", 'it has migrated');
+    cmp_ok((qx(df -m --output=size $root))[1], '>', 24, 'its filesystem has grown');
+    $storage->pct_stop($own, $root);
+
+    $plugin->volume_snapshot_rollback($storage, 'fast', $own, 'one');
+    $plugin->volume_snapshot_delete($storage, 'fast', $own, 'one');
+    my $base = $storage->pct_template($own);
+    $storage->receive_disk('vm-801-imported', $storage->send_disk($base));
+    for my $made ($base, $storage->linked_clone($base, 801), 'vm-801-imported') {
+        $storage->pct_mount($made, $root);
+        is(qx(cat $root/file), "first\n", "$made has what it was rolled back to");
+        $storage->pct_stop($made, $root);
+    }
+    $storage->destroy($_) for 800, 801;
+    is_deeply(volumes(), [], 'nothing is left');
+    rmdir($_) for $root, $backup;
+} if $runs{containers};
+
+subtest 'a frozen daemon' => sub {
+    local $ProxmoxStandIn::keeps_time = 1;
+    kill('STOP', $victim);
+    refused(sub { on('beta')->volume_size_info($storage, 'fast', $disk, 1) }, qr/not ended within 1 s/);
+    refused(sub { $plugin->activate_storage('fast', $storage) }, qr/not ended within 10 s/);
+    kill('CONT', $victim);
+} if $runs{frozen};
+
+if (!$runs{guests}) {
     done_testing();
     exit;
 }
@@ -186,7 +382,7 @@ subtest 'the storage' => sub {
     }
     refused(sub { $plugin->on_add_hook('Fast_1', $storage) }, qr/lowercase/);
     my ($total, $free, $used, $is_active) = on('alpha')->status('fast', $storage);
-    ok($is_active && 0 < $free && $free < $total && $used == $total - $free, 'space');
+    ok($is_active && 0 < $free && $free < $total && $used <= $total - $free, 'space');
     my ($single) = $plugin->status('fast', { 'qublk-replicas' => 1 });
     is(int($single / 3), $total, 'one replica gives three times the space');
     local $ENV{QUBLK_RUN_DIR} = "$run{alpha}/none";
@@ -207,7 +403,7 @@ subtest 'disks' => sub {
     is_deeply(listed('fas'), [], 'another storage sees none of them');
 
     $plugin->volume_resize($storage, 'fast', $disk, 16 << 20, 0);
-    is_deeply([$plugin->volume_size_info($storage, 'fast', $disk)], [16 << 20, 'raw', 16 << 20, undef]);
+    is_deeply([($plugin->volume_size_info($storage, 'fast', $disk))[0, 1]], [16 << 20, 'raw']);
     is(features($disk), 'snapshot template copy sparseinit rename');
     is($plugin->rename_volume($storage, 'fast', 'vm-100-disk-1', 102), 'fast:vm-102-disk-0');
     is_deeply(listed('fast', 102), ['fast:vm-102-disk-0'], 'a disk is given to another guest');
@@ -231,6 +427,10 @@ subtest 'a disk that is named after another guest' => sub {
         local $ProxmoxStandIn::guests{8}->{scsi30} = "file=fast:$foreign";
         refused(sub { $activate->('beta') }, qr/does not belong to this host/);
     }
+    {
+        local $ProxmoxStandIn::guests{8}->{mp255} = "fast:$foreign,mp=/srv";
+        refused(sub { $activate->('beta') }, qr/does not belong to this host/);
+    }
     $activate->('beta');
     is(ask_gamma("volume show fast.$foreign")->{sharing}->{destination}->{node}, 'beta', 'it migrates');
     on('alpha')->deactivate_volume('fast', $storage, $foreign);
@@ -240,7 +440,7 @@ subtest 'a disk that is named after another guest' => sub {
     $plugin->free_image('fast', $storage, $foreign);
 };
 
-my ($qemu, $ram);
+my ($qemu, $ram, $total);
 
 subtest 'a guest starts' => sub {
     guest_on('gamma');
@@ -308,11 +508,13 @@ subtest 'its host dies in the next migration, and HA starts it on a third' => su
     activate('alpha');
     my $other = on('beta')->alloc_image('fast', $storage, 100, 'raw', undef, 1024);
     on('beta')->activate_volume('fast', $storage, $other);
+    fill($storage->qm_cloudinit(100), 5, 0);
+    ask_gamma('volume create fast.vm-100-pair --size 1M --node beta --node gamma');
+    ($total) = $plugin->status('fast', $storage);
     $qemu->();
     kill('KILL', $victim);
-    my $limit = time() + 120;
-    sleep(1) while time() < $limit && grep { $_->{name} eq 'beta' && $_->{isReachable} }
-        ask_gamma('status')->{nodes}->@*;
+    eventually(sub { grep { $_->{name} eq 'beta' && !$_->{isReachable} } ask_gamma('status')->{nodes}->@* },
+        'beta is silent');
     guest_on('beta');
     refused(sub { activate('gamma') }, qr/does not belong to this host/);
     guest_on('gamma');
@@ -339,16 +541,27 @@ subtest 'a rollback while a node is down' => sub {
     $plugin->volume_snapshot_delete(@snapshot);
     $plugin->free_image('fast', $storage, $ram);
     is_deeply(snapshots_of($disk), [], 'the snapshot is deleted');
-    is_deeply(listed('fast'), ["fast:$disk", 'fast:vm-100-disk-1'], 'and so is the RAM');
+    is_deeply(listed('fast', undef, ["fast:$ram"]), [], 'and so is the RAM');
 };
 
-subtest 'a restore while a node is down' => sub {
-    refused(sub { on('gamma')->free_image('fast', $storage, $disk) }, qr/stays, because node beta/);
-    is(ask_gamma("volume show fast.$disk")->{standing}, 'ready', 'the old disk is whole');
-    $plugin->deactivate_volume('fast', $storage, 'vm-100-disk-1');
-    qx(qublk volume delete fast.vm-100-disk-1 --yes 2>&1);
-    is(ask_gamma('volume show fast.vm-100-disk-1')->{standing}, 'deleting', 'a deletion waits for beta');
-    is($plugin->alloc_image('fast', { 'qublk-replicas' => 2 }, 100, 'raw', undef, 1024), 'vm-100-disk-2');
+subtest 'the guest is destroyed while a node is down' => sub {
+    eventually(sub { (on('gamma')->status('fast', $storage))[0] == $total }, 'the storage keeps its size');
+    guest_on('beta');
+    refused(sub { $storage->free('vm-100-cloudinit') }, qr/beta/);
+    guest_on('gamma', 'create');
+    refused(sub { $storage->free('vm-100-pair') }, qr/stays, because too few of its nodes answer/);
+    $storage->free('vm-100-disk-1');
+    is($storage->allocate(100, 1024), 'vm-100-disk-1', 'a restore replaces a disk that it can create again');
+
+    guest_on('gamma');
+    ask_gamma("volume protect fast.$disk");
+    refused(sub { $storage->free($disk) }, qr/is protected/);
+    ask_gamma("volume unprotect fast.$disk");
+    $storage->destroy(100, $disk, 'vm-100-cloudinit');
+    is_deeply([grep { $_->{standing} ne 'deleting' } ask_gamma('volume list')->@*], [], 'no disk is left');
+    guest_on('gamma');
+    refused(sub { activate('gamma') }, qr/there is no volume/);
+    holds($storage->qm_cloudinit(100), [0, 0, 0, 0], 'the next guest with that VMID gets a new disk');
 };
 
 done_testing();

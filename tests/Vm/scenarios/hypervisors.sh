@@ -31,7 +31,7 @@ migrate_with qemu
 no_io_errors
 
 say 'the Proxmox VE plugin'
-perl -T "$scripts/proxmox.t" ublk "$cluster"/{1,2,3}/run "$(cluster_pid 2)"
+perl -T "$scripts/proxmox.t" ublk "$cluster"/{1,2,3}/run "$(cluster_pid 2)" snapshots guests
 
 # In an emulated machine, libvirtd takes minutes.
 if [[ $full == 1 ]]; then
