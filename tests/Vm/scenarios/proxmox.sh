@@ -3,7 +3,7 @@
 # disk: 4G
 # memory: 2G
 # timeout: 1200
-# kernels: newest 6.12
+# kernels: 6.12 newest
 # shellcheck source=tests/Vm/scenarios/lib.sh
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=eng/lib/cluster.sh
