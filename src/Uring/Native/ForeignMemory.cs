@@ -24,40 +24,30 @@ public sealed unsafe class ForeignMemory : IDisposable
         _range = BusErrorGuard.Add(mapping);
     }
 
+    /// <summary>The length of the mapping.</summary>
+    public long LengthBytes => _mapping.LengthBytes;
+
     /// <summary>Whether an access has failed. What was read since then is not the file's.</summary>
     public bool IsLost => Volatile.Read(ref _range->IsLost);
+
+    /// <summary>Maps a whole file, which need not stay open.</summary>
+    /// <exception cref="SystemCallException">It is empty, too large, or cannot be mapped.</exception>
+    public static ForeignMemory Map(FileHandle file) => Open(file, 0, (long)StatusOf(file).Size);
 
     /// <summary>Maps a range of a file, which need not stay open; null if the file is too short.</summary>
     /// <exception cref="SystemCallException">It is empty, too large, or cannot be mapped.</exception>
     public static ForeignMemory? Map(FileHandle file, ulong offsetBytes, ulong lengthBytes)
     {
-        FileStatus status = default;
-        byte empty = 0;
-        _ = Libc.Check("inspect shared memory",
-            Libc.Statx(file.Fd, &empty, FileStatus.EmptyPath, FileStatus.MaskBasic, &status));
+        FileStatus status = StatusOf(file);
         if (offsetBytes > status.Size || lengthBytes > status.Size - offsetBytes)
         {
             return null;
         }
 
-        if (lengthBytes > MaxBytes)
-        {
-            throw new SystemCallException($"map {lengthBytes} bytes of shared memory", -Errno.ENOMEM);
-        }
-
         // hugetlbfs maps only whole huge pages, and gives their size as that of its blocks.
         long page = Math.Max(Environment.SystemPageSize, BitOperations.RoundUpToPowerOf2(status.BlockBytes));
         long start = (long)offsetBytes & -page, end = ((long)(offsetBytes + lengthBytes) + page - 1) & -page;
-        MemoryMapping mapping = MemoryMapping.OpenForeign(file, start, end - start);
-        try
-        {
-            return new ForeignMemory(mapping, start);
-        }
-        catch
-        {
-            mapping.Dispose();
-            throw;
-        }
+        return Open(file, start, end - start);
     }
 
     /// <inheritdoc cref="MemoryMapping.Slice"/>
@@ -83,13 +73,41 @@ public sealed unsafe class ForeignMemory : IDisposable
 
         BusErrorGuard.Remove(_range);
         _range = null;
-        if (_mapping.LengthBytes <= QuickBytes)
+        if (LengthBytes <= QuickBytes)
         {
             _mapping.Dispose();
         }
         else
         {
             _ = ThreadPool.QueueUserWorkItem(mapping => mapping.Dispose(), _mapping, preferLocal: false);
+        }
+    }
+
+    private static FileStatus StatusOf(FileHandle file)
+    {
+        FileStatus status = default;
+        byte empty = 0;
+        _ = Libc.Check("inspect shared memory",
+            Libc.Statx(file.Fd, &empty, FileStatus.EmptyPath, FileStatus.MaskBasic, &status));
+        return status;
+    }
+
+    private static ForeignMemory Open(FileHandle file, long startBytes, long lengthBytes)
+    {
+        if (lengthBytes > MaxBytes)
+        {
+            throw new SystemCallException($"map {lengthBytes} bytes of shared memory", -Errno.ENOMEM);
+        }
+
+        MemoryMapping mapping = MemoryMapping.OpenForeign(file, startBytes, lengthBytes);
+        try
+        {
+            return new ForeignMemory(mapping, startBytes);
+        }
+        catch
+        {
+            mapping.Dispose();
+            throw;
         }
     }
 }
