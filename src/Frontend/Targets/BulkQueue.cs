@@ -12,6 +12,8 @@ internal sealed class BulkQueue : IBulkSource, IClientCompletion
 {
     // For this long after a neighbour's long transfer, one short read at a time is timed.
     private const long WatchNs = 1_000_000_000;
+
+    // A read is slow if it takes this much more than twice its usual time.
     private const long SlowNs = 1_000_000;
 
     // After a slow read, the window of long transfers is one round's bytes, and grows by that in each step.
@@ -28,6 +30,7 @@ internal sealed class BulkQueue : IBulkSource, IClientCompletion
     private readonly Queue<(BlockRequest Request, IBlockCompletion Completion)> _waiting = new();
     private SlotTable<(IBlockCompletion Completion, ulong Token, long LengthBytes, long BeganAtNs)>? _watched;
     private long _inFlightBytes;
+    private long _usualNs;
     private bool _isTiming;
     private bool _isInLine;
 
@@ -104,16 +107,26 @@ internal sealed class BulkQueue : IBulkSource, IClientCompletion
         }
         else
         {
-            if (tookNs > SlowNs)
-            {
-                _loop.Bulk.SlowReads.Record(this, _loop.RoundNs);
-            }
-
+            OnTimed(tookNs);
             _isTiming = false;
         }
 
         request.Completion.OnBlockCompleted(request.Token, status);
         LineUpIfDue();
+    }
+
+    // Reads that stay slow while the neighbours hold back are slow by themselves, and become the usual.
+    private void OnTimed(long tookNs)
+    {
+        if (tookNs > 2 * _usualNs + SlowNs)
+        {
+            _loop.Bulk.SlowReads.Record(this, _loop.RoundNs);
+            _usualNs += (_usualNs + SlowNs) / 64;
+        }
+        else if (tookNs < _usualNs)
+        {
+            _usualNs -= _usualNs / 16;
+        }
     }
 
     private void Start(in BlockRequest request, IBlockCompletion completion)

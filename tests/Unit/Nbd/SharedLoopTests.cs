@@ -86,6 +86,24 @@ public sealed class SharedLoopTests : IDisposable, IClientCompletion
         Assert.Equal(inFlight, _disk.HungCount);
     }
 
+    [Fact]
+    public void ANeighbourThatIsAlwaysSlowHoldsNobodyBack()
+    {
+        for (int read = 0; read < 200; read++)
+        {
+            Submit(_busy, Read, 32 << 10, 9);
+            _switch.Hold();
+            Submit(_neighbour, Read, Page, 9);
+            Rounds(1, microseconds: 8000);
+            _switch.Open(_disk);
+        }
+
+        _disk.IsHung = true;
+        Submit(_busy, Read, Mebibyte, 1, 2, 3, 4);
+        Rounds(10, microseconds: 500);
+        Assert.Equal(4, _disk.HungCount);
+    }
+
     [Theory]
     [InlineData(Write)]
     [InlineData(BlockOperation.Discard)]
