@@ -112,7 +112,7 @@ internal sealed class FailoverPlan
 
             // A kubelet that restarts needs the label for the pods that it has, so it stays where it can.
             { Standing: not NodeStanding.Active } when !host.IsCordoned =>
-                "qublk has cordoned it; see 'qublk node list'",
+                "it is cordoned in the storage cluster; see 'qublk node list'",
             _ => null,
         };
         bool isLabelled = host.Label(DriverNames.AttachableKey) is not null;

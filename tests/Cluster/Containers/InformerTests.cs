@@ -20,7 +20,7 @@ public sealed class InformerTests
         await api.StartControllerAsync(host, cluster.Alpha);
         await Wait.UntilAsync(() => _calls.Count >= 6);
         (string Verb, long At)[] calls = [.. _calls];
-        Assert.Equal(["list", "watch", "watch", "watch", "list", "watch"], calls.Select(call => call.Verb));
+        Assert.Equal("list watch watch watch list watch", string.Join(' ', calls.Select(call => call.Verb)));
         Assert.True(Stopwatch.GetElapsedTime(calls[2].At, calls[3].At).TotalSeconds > 2.9);
         Assert.True(Stopwatch.GetElapsedTime(calls[3].At, calls[4].At).TotalSeconds > 1.9);
     });

@@ -142,6 +142,7 @@ public sealed partial class AbiConstantTests
           NonBlocking O_NONBLOCK
           GetFlags F_GETFL
           SetFlags F_SETFL
+          ProtectNone PROT_NONE
           ProtectRead PROT_READ
           ProtectWrite PROT_WRITE
           MapShared MAP_SHARED

@@ -107,6 +107,7 @@ public sealed class AbiLayoutTests
           Flags msg_flags
         FileStatus statx
           Mask stx_mask
+          BlockBytes stx_blksize
           Mode stx_mode
           Inode stx_ino
           Size stx_size
