@@ -107,7 +107,12 @@ internal sealed class BulkQueue : IBulkSource, IClientCompletion
         }
         else
         {
-            OnTimed(tookNs);
+            // A read that needs memory is refused at once, which tells nothing about the disk.
+            if (status == BlockStatus.Ok)
+            {
+                OnTimed(tookNs);
+            }
+
             _isTiming = false;
         }
 

@@ -92,6 +92,9 @@ public sealed class SharedLoopTests : IDisposable, IClientCompletion
         for (int read = 0; read < 200; read++)
         {
             Submit(_busy, Read, 32 << 10, 9);
+            _disk.Status = BlockStatus.NeedsMemory; // As on a node without a replica.
+            Submit(_neighbour, Read, Page, 9);
+            _disk.Status = BlockStatus.Ok;
             _switch.Hold();
             Submit(_neighbour, Read, Page, 9);
             Rounds(1, microseconds: 8000);
@@ -183,6 +186,8 @@ public sealed class SharedLoopTests : IDisposable, IClientCompletion
 
         public bool IsHung { get; set; }
 
+        public BlockStatus Status { get; set; } = BlockStatus.Ok;
+
         public int HungCount { get; private set; }
 
         public void Submit(in BlockRequest request, IBlockCompletion completion)
@@ -193,7 +198,7 @@ public sealed class SharedLoopTests : IDisposable, IClientCompletion
                 return;
             }
 
-            completion.OnBlockCompleted(request.Token, BlockStatus.Ok);
+            completion.OnBlockCompleted(request.Token, Status);
         }
 
         public long RefreshSize() => SizeBytes;
