@@ -16,8 +16,13 @@ internal static class SerialNumbers
         volume.HasHashedSerial ? Hashed(volume.Name) : Plain(volume.Name);
 
     /// <summary>Whether a new name needs the hashed form, because a volume has its plain one.</summary>
-    public static bool IsTaken(ClusterState state, string name) =>
-        name.Length >= MaxLength && state.Volumes.Any(volume => Of(volume) == Plain(name));
+    /// <param name="oldName">
+    /// That of a volume which is renamed. It keeps the plain form only if it loses a suffix, such as
+    /// "-restored". One that is renamed to "-old" must leave that form to its successor.
+    /// </param>
+    public static bool IsTaken(ClusterState state, string name, string? oldName) =>
+        name.Length >= MaxLength && state.Volumes.Any(volume => Of(volume) == Plain(name) &&
+            !(volume.Name == oldName && volume.Name.StartsWith(name, StringComparison.Ordinal)));
 
     private static string Plain(string name) => name[..Math.Min(name.Length, MaxLength)];
 

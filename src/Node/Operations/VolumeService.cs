@@ -80,7 +80,8 @@ internal sealed class VolumeService(
     {
         CreateVolume command =
             CommandFor(request, id, clone, await cluster.ReadForAsync(request.Name, cancellationToken));
-        command = command with { HasHashedSerial = await HashesSerialAsync(request.Name, cancellationToken) };
+        bool hashes = await HashesSerialAsync(request.Name, oldName: null, cancellationToken);
+        command = command with { HasHashedSerial = hashes };
 
         // An operator who stops waiting must not leave the volume half created: it is finished or undone.
         _ = await cluster.ExecuteAsync(command, CancellationToken.None);
@@ -231,7 +232,7 @@ internal sealed class VolumeService(
 
         if (request.Name != volume)
         {
-            bool hashes = await HashesSerialAsync(request.Name, cancellationToken);
+            bool hashes = await HashesSerialAsync(request.Name, volume, cancellationToken);
             await cluster.UpdateDetachedAsync(
                 record,
                 now => new RenameVolume(volume, now.Version, request.Name) { HasHashedSerial = hashes },
@@ -243,8 +244,9 @@ internal sealed class VolumeService(
     }
 
     // A guest must see the same serial number on every node.
-    private async Task<bool> HashesSerialAsync(string name, CancellationToken cancellationToken) =>
-        SerialNumbers.IsTaken(cluster.Metadata.State, name) &&
+    private async Task<bool> HashesSerialAsync(
+        string name, string? oldName, CancellationToken cancellationToken) =>
+        SerialNumbers.IsTaken(cluster.Metadata.State, name, oldName) &&
         await cluster.Node.Levels.AllKnowAsync(ClusterRules.SerialsLevel, cancellationToken);
 
     // A volume that may begin degraded also counts the nodes that take no replica just now.

@@ -148,6 +148,12 @@ public sealed class VhostUserTests : IDisposable
                 await host.DoAsync("volume", "rename", $"{name}-restored", name);
                 Assert.Equal(serial, await SerialAsync(host, name));
             }
+
+            (string lost, string known) = disks[0];
+            await host.DoAsync("volume", "delete", lost, "--yes");
+            await host.DoAsync("volume", "create", $"{lost}-restored", "--size", "16M");
+            await host.DoAsync("volume", "rename", $"{lost}-restored", lost);
+            Assert.Equal(known, await SerialAsync(host, lost));
         });
     }
 
