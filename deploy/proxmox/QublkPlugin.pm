@@ -334,6 +334,11 @@ my sub release {
     }
 }
 
+my sub aside_name {
+    my ($volume) = @_;
+    return ($volume->{name} =~ s/\..*//r) . '.deleted-' . substr($volume->{id}, 0, 16);
+}
+
 # Refused while the volume is in use. A deletion that only waits for a node counts as done.
 my sub delete_volume {
     my ($cluster, $volume, $may_force) = @_;
@@ -342,16 +347,21 @@ my sub delete_volume {
         if $volume->{isProtected};
     if (holders_of($volume) && !$volume->{restore}) {
         my $is_forced = $may_force && !any { answers($cluster, $_) } holders_of($volume);
+        # A host has died during a migration. The other one still refuses if it uses the volume.
+        my $silent = first { !answers($cluster, $_) } holders_of($volume);
+        qublk('volume', 'unshare', $name, $silent, '--force', '--yes')
+            if $may_force && $silent && !$is_forced;
         qublk('volume', 'detach', $name, $is_forced ? ('--force', '--yes') : ());
     }
 
     # The volume keeps its name until that node is back, but the next guest may need vm-VMID-cloudinit.
     if (!all { answers($cluster, $_->{node}) } $volume->{replicas}->@*) {
-        my $aside = ($name =~ s/\..*//r) . '.deleted-' . substr($volume->{id}, 0, 16);
+        my $aside = aside_name($volume);
         my ($code, $answer) = attempt(COMMAND_LIMIT_SECONDS, 'volume', 'rename', $name, $aside);
         die "qublk: $answer\n" if $code == TIMED_OUT;
-        # A job on the volume prevents a new name, but not the deletion.
-        $name = $aside if $code == 0;
+        # A job on the volume prevents a new name, but not the deletion. An interrupted command may have
+        # done its work.
+        $name = $aside if $code == 0 || find_volume(cluster(), $aside);
     }
 
     my ($code, $answer) = attempt(COMMAND_LIMIT_SECONDS, 'volume', 'delete', $name, '--yes', '--if-exists');
@@ -359,6 +369,14 @@ my sub delete_volume {
     return if !$left || $left->{standing} eq 'deleting';
     qublk('volume', 'rename', $name, $volume->{name}) if $name ne $volume->{name};
     die "qublk: $answer\n";
+}
+
+# A task may have ended between the new name and the deletion, and Proxmox VE no longer sees that volume.
+my sub finish_deletions {
+    my ($cluster) = @_;
+    attempt(COMMAND_LIMIT_SECONDS, 'volume', 'delete', $_->{name}, '--yes', '--if-exists')
+        for grep { $_->{standing} ne 'deleting' && $_->{name} eq aside_name($_) } $cluster->{volumes}->@*;
+    return;
 }
 
 my sub delete_view {
@@ -541,6 +559,7 @@ sub free_image {
     my ($vmid, $is_base) = ($class->parse_volname($volname))[2, 5];
     my $name = volume_name($storeid, $volname);
     my $cluster = cluster_after_copies("$name\@", COMMAND_LIMIT_SECONDS);
+    finish_deletions($cluster);
     my $volume = find_volume($cluster, $name) or return;
     my $is_ours = $is_base || whereabouts("$storeid:$volname", $vmid) eq 'here';
 

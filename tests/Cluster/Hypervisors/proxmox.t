@@ -58,6 +58,18 @@ sub eventually {
     pass($what);
 }
 
+# Does some work, in which "qublk volume rename" takes effect, but has another outcome.
+sub after_renaming {
+    my ($outcome, $work) = @_;
+    my $run = \&PVE::Tools::run_command;
+    no warnings 'redefine';
+    local *PVE::Tools::run_command = sub {
+        my $code = $run->(@_);
+        return $_[0]->[2] eq 'rename' ? $outcome->() : $code;
+    };
+    $work->();
+}
+
 sub storage_with {
     my (%options) = @_;
     return ProxmoxTasks->new(%$storage, map { ("qublk-$_" => $options{$_}) } keys %options);
@@ -300,9 +312,10 @@ subtest 'space' => sub {
     $storage->receive_disk($own, stream_of("\7" x (24 << 20) . "\0" x (40 << 20)));
     eventually(sub { ($plugin->volume_size_info($storage, 'fast', $own))[2] >> 20 == 24 }, 'a thin import');
     is($plugin->list_images('fast', $storage, 700)->[0]->{used} >> 20, 24, 'also in the list');
-    my @after = $plugin->status('fast', $storage);
-    cmp_ok($available - $after[1], '>=', 60 << 20, 'its size is no longer available');
-    ok(20 << 20 < $after[2] - $used < 60 << 20, 'but only its data is used');
+    eventually(sub {
+        my @after = $plugin->status('fast', $storage);
+        return $available - $after[1] >= 60 << 20 && 20 << 20 < $after[2] - $used < 60 << 20;
+    }, 'its size is no longer available, but only its data is used');
 
     my $base = $storage->qm_template($own);
     local $SIG{__WARN__} = sub { like($_[0], qr/only full clones/) };
@@ -510,6 +523,9 @@ subtest 'its host dies in the next migration, and HA starts it on a third' => su
     on('beta')->activate_volume('fast', $storage, $other);
     fill($storage->qm_cloudinit(100), 5, 0);
     ask_gamma('volume create fast.vm-100-pair --size 1M --node beta --node gamma');
+    $storage->activate($storage->allocate(100, 1024, 'vm-100-shared'));
+    ask_gamma('volume share fast.vm-100-shared alpha');
+    $storage->allocate(100, 1024, "vm-100-$_") for qw(stopped late);
     ($total) = $plugin->status('fast', $storage);
     $qemu->();
     kill('KILL', $victim);
@@ -554,6 +570,16 @@ subtest 'the guest is destroyed while a node is down' => sub {
     is($storage->allocate(100, 1024), 'vm-100-disk-1', 'a restore replaces a disk that it can create again');
 
     guest_on('gamma');
+    my $left_aside = sub {
+        return grep { $_->{name} =~ /deleted/ && $_->{standing} ne 'deleting' } ask_gamma('volume list')->@*;
+    };
+    after_renaming(sub { -1 }, sub { $storage->free('vm-100-stopped') });
+    is($left_aside->(), 0, 'a signal at the new name does not keep the disk');
+    after_renaming(sub { die "got timeout\n" },
+        sub { refused(sub { $storage->free('vm-100-late') }, qr/has not ended/) });
+    $storage->free('vm-100-shared');
+    is($left_aside->(), 0, 'the next deletion completes one that has run out of time');
+
     ask_gamma("volume protect fast.$disk");
     refused(sub { $storage->free($disk) }, qr/is protected/);
     ask_gamma("volume unprotect fast.$disk");
