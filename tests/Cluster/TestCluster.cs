@@ -268,12 +268,12 @@ internal sealed class TestCluster : IAsyncDisposable
 
     /// <summary>Waits until all replicas of an attached volume are in sync.</summary>
     public static Task UntilInSyncAsync(TestNode node, string volume) => UntilVolumeAsync(
-        node, volume, one => one.GetProperty("replicas").EnumerateArray().All(
+        node, volume, one => !LacksExport(one) && one.GetProperty("replicas").EnumerateArray().All(
             replica => replica.GetProperty("stage").GetString() == "in-sync"), "has all replicas in sync");
 
     /// <summary>Waits until a node says that a volume is attached to some node, and served there.</summary>
     public static Task UntilServedAsync(TestNode asked, string volume, TestNode holder) => UntilVolumeAsync(
-        asked, volume, one => one.Member("attachment") is { } there &&
+        asked, volume, one => !LacksExport(one) && one.Member("attachment") is { } there &&
             there.GetProperty("node").GetString() == holder.Name &&
             there.GetProperty("stage").GetString() == "serving", $"is served by {holder.Name}");
 
@@ -375,4 +375,8 @@ internal sealed class TestCluster : IAsyncDisposable
         const int Shown = 6000;
         return log.Length <= Shown ? log : "..." + log[^Shown..];
     }
+
+    // The frontends start a moment after the writer serves.
+    private static bool LacksExport(JsonElement volume) => volume.Member("attachment") is { } there &&
+        there.Member("requested")?.Member("nbd") is not null && there.Member("nbd") is null;
 }
