@@ -285,6 +285,10 @@ internal static class AdminTables
             output.Row("attached", $"{attachment.Node}: {Device(attachment)} " +
                 $"({ValueWords.Of(attachment.Stage)}, epoch {attachment.Epoch})" +
                 Because(attachment.Problem));
+            if (attachment.Nvme is { } export)
+            {
+                NvmeOptions.Show(export, output);
+            }
         }
         else
         {
@@ -438,7 +442,7 @@ internal static class AdminTables
 
     private static string Device(AttachmentView attachment) =>
         string.Join(", ", new[] { attachment.Device, attachment.Nbd, attachment.VhostUser }
-            .OfType<string>().DefaultIfEmpty(None)) +
+            .OfType<string>().DefaultIfEmpty(attachment.Nvme is null ? None : "NVMe/TCP")) +
         (attachment.Requested?.IsReadOnly == true ? ", read-only" : "");
 
     private static string Note(ReplicaView replica) =>

@@ -84,7 +84,8 @@ internal sealed partial class ApplyPlanner
         string node = wanted.Node!;
         Refuse(Key.Attachment, _room.ProblemOf(node) ?? (_room.IsReachable(now.Node) ? null
             : $"its node {now.Node} does not answer; if that node is down, run " +
-            $"'qublk volume attach {_wanted.Name} --node {node} --takeover'"));
+            $"'qublk volume attach {_wanted.Name} --node {node}" +
+            $"{(now.Nvme is { } export ? $" --nvme {export.Host}" : "")} --takeover'"));
         if (HasOtherFrontends(now, Moved(wanted, node, now.Node)))
         {
             Add(StepKind.Reattach,

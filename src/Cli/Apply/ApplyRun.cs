@@ -198,7 +198,7 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
     }
 
     private async Task ServeAsync(Func<Task<VolumeView>> attach) =>
-        await session.SettleAsync(wait, await attach(), isAttached: true);
+        NvmeOptions.Warn(await session.SettleAsync(wait, await attach(), isAttached: true), session.Output);
 
     // Ctrl-C does not end this between the two requests, so that the volume is not left detached.
     private async Task<VolumeView> ReattachAsync(string volume, AttachmentView before, AttachRequest wanted)

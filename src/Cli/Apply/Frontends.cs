@@ -1,6 +1,7 @@
 using System.Net;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Nvme;
 
 namespace Ublk.Cli.Apply;
 
@@ -11,7 +12,7 @@ internal static class Frontends
 
     /// <summary>False while its node starts it or is silent, and while it only serves a job.</summary>
     public static bool HasFrontends(this AttachmentView attachment) =>
-        (attachment.Device ?? attachment.Nbd ?? attachment.VhostUser) is not null;
+        (attachment.Device ?? attachment.Nbd ?? attachment.VhostUser ?? attachment.Nvme?.Host) is not null;
 
     public static bool HasTls(this AttachmentView attachment) =>
         attachment.Nbd?.StartsWith("nbds", StringComparison.Ordinal) == true;
@@ -53,7 +54,11 @@ internal static class Frontends
     public static bool AreAs(string volume, AttachmentView now, AttachRequest wanted, string nodeAddress) =>
         (now.Device is not null) == wanted.Ublk && now.HasTls() == (wanted.TlsCert is not null) &&
         now.Requested?.IsReadOnly == wanted.IsReadOnly && now.Requested?.VhostUser == wanted.VhostUser &&
-        IsNbdAs(volume, now, wanted, nodeAddress);
+        IsNbdAs(volume, now, wanted, nodeAddress) && IsNvmeAs(now.Nvme, wanted);
+
+    private static bool IsNvmeAs(NvmeView? now, AttachRequest wanted) => now?.Host == wanted.Nvme &&
+        (wanted.NvmeSecret is not { } secret ||
+            now!.SecretFingerprint == NvmeSecret.FingerprintOf(NvmeSecret.KeyOf(secret, now.Host)));
 
     private static bool IsNbdAs(string volume, AttachmentView now, AttachRequest wanted, string nodeAddress)
     {
@@ -74,6 +79,7 @@ internal static class Frontends
     public static string Describe(AttachRequest request) => string.Join(" and ", new[]
     {
         request.Ublk ? "a block device" : null,
+        request.Nvme is { } host ? $"NVMe host {host}" : null,
         request.VhostUser switch { null => null, "" => "vhost-user", var path => $"vhost-user at {path}" },
         request.Nbd is null ? null : (request.TlsCert is null ? "NBD" : "NBD with TLS") +
             (request.Nbd.Length == 0 ? "" : $" at {request.Nbd}"),

@@ -83,6 +83,10 @@ internal static class VolumeExport
             {
                 attachment[Key.VhostUser] = socket == "" ? JsonValue.Create(true) : JsonValue.Create(socket);
             }
+            else if (request.Nvme is { } host)
+            {
+                attachment[Key.Nvme] = host;
+            }
             else if (request.HasFrontends())
             {
                 attachment[Key.Ublk] = request.Ublk;

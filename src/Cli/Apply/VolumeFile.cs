@@ -23,7 +23,10 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
     ];
 
     private static readonly string[] s_attachmentKeys =
-        [Key.Node, Key.Ublk, Key.Nbd, Key.VhostUser, Key.ReadOnly, Key.TlsCert, Key.TlsKey, Key.TlsCa];
+    [
+        Key.Node, Key.Ublk, Key.Nbd, Key.VhostUser, Key.Nvme, Key.NvmeSecret, Key.ReadOnly,
+        Key.TlsCert, Key.TlsKey, Key.TlsCa,
+    ];
 
     private enum VolumeState
     {
@@ -175,6 +178,19 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
     private static string? AddressOf(string? text) =>
         FileFields.TruthOf(text) switch { true => "", false => null, null => text };
 
+    private static string? SecretOf(FileFields fields)
+    {
+        try
+        {
+            return NvmeOptions.ReadSecret(fields.Text(Key.NvmeSecret));
+        }
+        catch (CommandException wrong)
+        {
+            fields.Refuse(Key.NvmeSecret, wrong.Message);
+            return null;
+        }
+    }
+
     private static AttachRequest AttachmentOf(FileFields fields)
     {
         string? nbd = fields.Text(Key.Nbd), socket = fields.Text(Key.VhostUser);
@@ -185,6 +201,8 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
             Ublk = ublk ?? false,
             Nbd = AddressOf(nbd),
             VhostUser = AddressOf(socket),
+            Nvme = fields.Text(Key.Nvme),
+            NvmeSecret = SecretOf(fields),
             IsReadOnly = fields.Truth(Key.ReadOnly) == true ? true : null,
             TlsCert = fields.Text(Key.TlsCert),
             TlsKey = fields.Text(Key.TlsKey),
@@ -212,6 +230,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
         }
 
         fields.Refuse(Key.VhostUser, RequestRules.ProblemOfVhostUser(request));
+        fields.Refuse(Key.Nvme, RequestRules.ProblemOfNvme(request));
         if (!request.HasFrontends() && fields[Key.ReadOnly] is not null)
         {
             fields.Refuse(Key.ReadOnly, $"it belongs to a frontend; set {Key.Ublk} or {Key.Nbd} to true");

@@ -30,6 +30,8 @@ internal static class VolumeKeys
     public const string Ublk = "ublk";
     public const string Nbd = "nbd";
     public const string VhostUser = "vhost-user";
+    public const string Nvme = "nvme";
+    public const string NvmeSecret = "nvme-secret";
     public const string ReadOnly = "read-only";
     public const string TlsCert = "tls-cert";
     public const string TlsKey = "tls-key";

@@ -145,8 +145,8 @@ internal sealed class BenchRun(
     {
         { Node: var node } when node != survey.Node => throw new CommandException(
             ExitCode.Busy, $"volume {Name} is attached to node {node}", "run this command there"),
-        { VhostUser: not null } => throw new CommandException(ExitCode.Busy,
-            $"volume {Name} is served only to a guest",
+        { VhostUser: not null } or { Nvme: not null } => throw new CommandException(ExitCode.Busy,
+            $"volume {Name} is served only to {(attachment.Nvme is null ? "a guest" : "an NVMe host")}",
             $"measure it there, or detach it first with 'qublk volume detach {Name}'"),
         null or { Stage: not PrimaryStage.Serving } or { Device: null, Nbd: null } =>
             throw new CommandException(ExitCode.Busy,

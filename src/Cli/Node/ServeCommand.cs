@@ -17,7 +17,10 @@ internal static class ServeCommand
 {
     private static readonly HelpGroup[] s_serveGroups =
     [
-        new("Network", ["--listen", "--address", "--data-address", "--peers", "--remote", "--certificates"]),
+        new("Network",
+        [
+            "--listen", "--address", "--data-address", "--peers", "--nvme", "--remote", "--certificates",
+        ]),
         new("Failure handling", ["--silence", "--rebuild", "--orphans", "--drills"]),
         new("Monitoring",
         [
@@ -86,6 +89,8 @@ internal static class ServeCommand
         Setting("drills", "The drills in which this node takes part: off, volume or node (default: off)"),
         Setting("web", "Where to serve metrics and the status page, ADDRESS[:PORT]; on an address that " +
             "other hosts reach, with TLS and a login (default: off; port 7453)"),
+        Setting("nvme", "Where to serve NVMe/TCP to outside hosts: on (port 4420), ADDRESS[:PORT] or off " +
+            "(default)"),
         Setting("remote", "Where to serve the admin API over HTTPS, to clients from 'access create': " +
             "on, or ADDRESS[:PORT] (default: off; port 7454)"),
         Setting("notify", "Webhook URLs or programs that receive this node's events, with commas (default: " +

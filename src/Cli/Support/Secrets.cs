@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using Ublk.ControlPlane.Identity;
+using Ublk.ControlPlane.Nvme;
 
 namespace Ublk.Cli.Support;
 
@@ -30,7 +31,8 @@ internal static partial class Secrets
     private static partial Regex Url();
 
     [GeneratedRegex(
-        $@"(?<name>{JoinToken.Prefix})\S+|(?<name>\b(?:authorization|OTEL_\w*HEADERS)\s*[=:]\s*).*",
+        $@"(?<name>{JoinToken.Prefix}|{NvmeSecret.Prefix}:)\S+|" +
+        @"(?<name>\b(?:authorization|OTEL_\w*HEADERS)\s*[=:]\s*).*",
         RegexOptions.IgnoreCase)]
     private static partial Regex Credential();
 }

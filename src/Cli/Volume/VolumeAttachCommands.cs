@@ -12,6 +12,7 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
     private static readonly HelpGroup[] s_attachGroups =
     [
         new("Frontend", ["--ublk", "--nbd", "--vhost-user", "--tls-cert", "--tls-key", "--tls-ca"]),
+        new("Outside host", ["--nvme", "--nvme-secret"]),
         new("Takeover", ["--takeover", "--holder", "--yes"]),
     ];
 
@@ -24,7 +25,7 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
         Option<string?> node = names.NodeOption("Node to attach the volume to (default: this node)");
         var ublk = new Option<bool>("--ublk")
         {
-            Description = "Attach as a block device (the default without --nbd and --vhost-user)",
+            Description = "Attach as a block device (the default without another frontend)",
         };
         var nbd = new Option<string?>("--nbd")
         {
@@ -50,6 +51,7 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
             Holder("With --takeover: refuse if a node other than NODE has the volume");
         var readOnly =
             new Option<bool>("--read-only") { Description = "The device and the export refuse writes" };
+        var nvme = new NvmeOptions();
         var command = new Verb("attach", "Make a volume usable on a node",
             "The command waits until the node serves the volume.",
             examples:
@@ -60,7 +62,7 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
             ],
             groups: s_attachGroups)
         {
-            name, node, ublk, nbd, guest, readOnly, takeOver, holder, AdminVerb.Yes,
+            name, node, ublk, nbd, guest, nvme.Host, nvme.Secret, readOnly, takeOver, holder, AdminVerb.Yes,
         };
         var tls = new TlsFileOptions();
         tls.AddTo(command, nbd);
@@ -73,9 +75,11 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
             AttachRequest request = RequestRules.Checked(new AttachRequest
             {
                 Node = session.Value(node),
-                Ublk = session.Value(ublk) || (Address(nbd) ?? Address(guest)) is null,
+                Ublk = session.Value(ublk) || (Address(nbd) ?? Address(guest) ?? Address(nvme.Host)) is null,
                 Nbd = Address(nbd),
                 VhostUser = Address(guest),
+                Nvme = Address(nvme.Host)?.Trim(),
+                NvmeSecret = NvmeOptions.ReadSecret(session.Value(nvme.Secret)),
                 TlsCert = files?.Certificate,
                 TlsKey = files?.Key,
                 TlsCa = files?.Authority,
@@ -127,7 +131,8 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
         var node = new Argument<string>("NODE") { Description = "Node to move the volume to" };
         node.CompletionSources.Add(_ => names.Nodes);
         return new Verb("move", "Move an attached volume to another node",
-            "The command detaches the volume, and attaches it to the other node with the same options.",
+            "The command detaches the volume, and attaches it to the other node with the same options. " +
+            "An NVMe host goes on using it.",
             examples: ["volume move db beta"])
         {
             name, node,
@@ -157,6 +162,7 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
             session.Output.Remark($"qublk: {warning}");
         }
 
+        NvmeOptions.Warn(view, session.Output);
         return await AttachedAsync(session, before, view);
     }
 
@@ -199,6 +205,10 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
             old.Node != after.Attachment?.Node;
         return session.Answer(
             isChanged, await session.SettleAsync(wait, after, isAttached: true),
-            AdminJson.Default.VolumeView, (view, output) => output.Say(AdminTables.Attached(view)));
+            AdminJson.Default.VolumeView, (view, output) =>
+            {
+                output.Say(AdminTables.Attached(view));
+                NvmeOptions.Advise(view, output);
+            });
     }
 }

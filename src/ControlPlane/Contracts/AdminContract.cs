@@ -126,6 +126,16 @@ internal sealed record AttachRequest
     /// </summary>
     public string? VhostUser { get; init; }
 
+    /// <summary>
+    /// The NQN of the one host that may use it over NVMe/TCP; null for none. It excludes the other frontends.
+    /// </summary>
+    public string? Nvme { get; init; }
+
+    /// <summary>
+    /// The DH-HMAC-CHAP secret that the host must prove; empty for none; null keeps the one that it had last.
+    /// </summary>
+    public string? NvmeSecret { get; init; }
+
     /// <summary>For NBD over TLS: the server's certificate, a PEM file on the attached node.</summary>
     public string? TlsCert { get; init; }
 

@@ -30,6 +30,7 @@ internal sealed class WordConverter<T>()
         typeof(WordConverter<SnapshotState>), typeof(WordConverter<Period>),
         typeof(WordConverter<SnapshotConsistency>), typeof(WordConverter<DegradePolicy>),
         typeof(WordConverter<LocalPolicy>), typeof(WordConverter<DiskState>),
+        typeof(WordConverter<NvmePathState>),
     ])]
 [JsonSerializable(typeof(NodeRequest))]
 [JsonSerializable(typeof(TokenRequest))]

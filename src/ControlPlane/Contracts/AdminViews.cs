@@ -97,6 +97,9 @@ internal sealed record AttachmentView
     /// <summary>The path of the vhost-user socket; null for none.</summary>
     public string? VhostUser { get; init; }
 
+    /// <summary>Its export over NVMe/TCP; null for none.</summary>
+    public NvmeView? Nvme { get; init; }
+
     /// <summary>Why it is not served; null when it is.</summary>
     public string? Problem { get; init; }
 

@@ -32,6 +32,9 @@ internal sealed record Heartbeat
     /// <summary>The names of its disks that do not work; null for none.</summary>
     public IReadOnlyList<string>? BadDisks { get; init; }
 
+    /// <summary>The volumes whose NVMe host is connected to it; null if it does not serve NVMe/TCP.</summary>
+    public HashSet<string>? NvmePaths { get; init; }
+
     /// <summary>The nodes it has received heartbeats from, if it is a voter.</summary>
     public required IReadOnlyList<HeardNode> Heard { get; init; }
 
@@ -43,6 +46,9 @@ internal sealed record Heartbeat
     /// and that it serves with all replicas in sync.
     /// </summary>
     public ulong? Revision { get; init; }
+
+    public static HashSet<string>? VolumesOf(IEnumerable<NvmePathReport>? paths) =>
+        paths?.Select(path => path.Volume).ToHashSet(StringComparer.Ordinal);
 
     /// <summary>The same news for a voter of <see cref="ClusterRules.ScaleLevel"/>, in short.</summary>
     public Heartbeat WithoutHealthy(ClusterState state)

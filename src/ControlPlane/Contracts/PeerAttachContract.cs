@@ -1,4 +1,5 @@
 using Ublk.ControlPlane.Metadata;
+using Ublk.ControlPlane.Nvme;
 
 namespace Ublk.ControlPlane.Contracts;
 
@@ -20,6 +21,9 @@ internal sealed record PeerAttachRequest
     /// <summary>The path of its vhost-user socket; empty for the default one; null for none.</summary>
     public string? VhostUser { get; init; }
 
+    /// <summary>Its export over NVMe/TCP; null for none.</summary>
+    public NvmeOrder? Nvme { get; init; }
+
     /// <summary>Whether to take it over from another node, or from an earlier run of this daemon.</summary>
     public bool TakesOver { get; init; }
 
@@ -40,7 +44,7 @@ internal sealed record PeerAttachRequest
     public static PeerAttachRequest As(string volume, AttachmentRecord before) => new()
     {
         Volume = volume, IsDevice = before.IsDevice, Nbd = before.Nbd, SecureNbd = before.SecureNbd,
-        VhostUser = before.VhostUser, IsReadOnly = before.IsReadOnly,
+        VhostUser = before.VhostUser, Nvme = NvmeOrder.Continuing(before.Nvme), IsReadOnly = before.IsReadOnly,
     };
 }
 

@@ -270,6 +270,9 @@ internal sealed record NodeReport
     /// <summary>Whether it can create ublk devices; null from an older release.</summary>
     public bool? HasDevices { get; init; }
 
+    /// <summary>Its connected NVMe hosts; null if it does not serve NVMe/TCP.</summary>
+    public IReadOnlyList<NvmePathReport>? NvmePaths { get; init; }
+
     /// <summary>The disk space that the orphans use; null from an older release.</summary>
     public long? OrphanBytes { get; init; }
 

@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
+using Ublk.ControlPlane.Nvme;
 using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Contracts;
@@ -205,7 +206,12 @@ internal static class RequestRules
         _ = Checked(new DetachRequest { Holder = request.Holder });
         if (!request.HasFrontends())
         {
-            throw Wrong("choose a frontend: a ublk device (ublk), an NBD export (nbd), both, or vhostUser");
+            throw Wrong("choose a frontend: a ublk device (ublk), an NBD export (nbd), both, vhostUser or nvme");
+        }
+
+        if (ProblemOfNvme(request) is { } wrong)
+        {
+            throw Wrong($"nvme: {wrong}");
         }
 
         if (ProblemOfVhostUser(request) is { } unfit)
@@ -236,7 +242,18 @@ internal static class RequestRules
     }
 
     public static bool HasFrontends(this AttachRequest request) =>
-        request.Ublk || (request.Nbd ?? request.VhostUser) is not null;
+        request.Ublk || (request.Nbd ?? request.VhostUser ?? request.Nvme) is not null;
+
+    public static string? ProblemOfNvme(AttachRequest request) => request switch
+    {
+        { Nvme: null, NvmeSecret: null } => null,
+        { Nvme: null } => "a secret belongs to a host; name that host's NQN too",
+        not { Ublk: false, Nbd: null, VhostUser: null } =>
+            "an NVMe host has its volume to itself; leave out the other frontends",
+        { NvmeSecret: [_, ..] secret } when NvmeSecret.KeyOf(secret, request.Nvme) is null =>
+            $"the secret must be {NvmeSecret.Expected}",
+        _ => NvmeRules.ProblemOfHost(request.Nvme),
+    };
 
     public static string? ProblemOfVhostUser(AttachRequest request) => request.VhostUser switch
     {

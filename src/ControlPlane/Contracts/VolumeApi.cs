@@ -64,7 +64,8 @@ internal static class VolumeApi
 
     /// <summary>Attach a volume to a node; replies when it is served</summary>
     /// <remarks>
-    /// Over HTTPS the request must name its node, and an NBD address or TLS files need the role administer.
+    /// Over HTTPS the request must name its node, and an NBD address, TLS files or an NVMe host need the role
+    /// administer.
     /// </remarks>
     /// <value>The volume</value>
     public static Endpoint<AttachRequest, VolumeView> AttachVolume { get; } =

@@ -1,5 +1,6 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.ControlPlane.Nvme;
 
 namespace Ublk.ControlPlane.Control;
 
@@ -19,6 +20,9 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
     // The nodes of whose silence this one has told. It tells of their return too, even if it leads no more.
     private readonly HashSet<uint> _missed = [];
+
+    // By volume: the writer that its NVMe host does not reach, and since when.
+    private readonly Dictionary<string, (uint Node, long SinceMs)> _pathless = new(StringComparer.Ordinal);
 
     private HostChoice Hosts => field ??= new HostChoice(_watch);
 
@@ -83,6 +87,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         if (!moment.Leads || !_watch.IsSteady)
         {
             _told.Clear();
+            _pathless.Clear();
             return _missed.Count == 0 ? ControlPlan.Empty : new ControlPlan([], ReturnsIn(moment));
         }
 
@@ -119,14 +124,15 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
     private ControlAction? NextAction(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
     {
+        bool lacksPath = LacksPath(moment, volume);
         if (volume is not { Standing: VolumeStanding.Ready, Attachment: { } attachment })
         {
             return null;
         }
 
-        if (_watch.IsSilent(attachment.Node, moment.NowMs))
+        if (lacksPath || _watch.IsSilent(attachment.Node, moment.NowMs))
         {
-            return FailOver(moment, volume, notes);
+            return FailOver(moment, volume, lacksPath ? "out of the NVMe host's reach" : "silent", notes);
         }
 
         if (_told.ContainsKey(volume.Name) &&
@@ -138,12 +144,28 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         return null;
     }
 
+    private bool LacksPath(ControlMoment moment, VolumeRecord volume)
+    {
+        if (!Hosts.IsPathElsewhere(moment.State, volume, moment.NowMs))
+        {
+            _ = _pathless.Remove(volume.Name);
+            return false;
+        }
+
+        if (_pathless.GetValueOrDefault(volume.Name).Node != volume.Attachment!.Node)
+        {
+            _pathless[volume.Name] = (volume.Attachment.Node, moment.NowMs);
+        }
+
+        return moment.NowMs - _pathless[volume.Name].SinceMs >= options.PathlessMs;
+    }
+
     // A note is about an attachment, and one about a waiting failover only while that waits.
     private void ForgetOutdated(VolumeRecord volume, long nowMs)
     {
         if (volume.Attachment is not { } attachment ||
             (_told.GetValueOrDefault(volume.Name)?.Kind == "failover-waits" &&
-                _watch.IsThere(attachment.Node, nowMs)))
+                _watch.IsThere(attachment.Node, nowMs) && !_pathless.ContainsKey(volume.Name)))
         {
             _ = _told.Remove(volume.Name);
         }
@@ -177,7 +199,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         !_work.TryGetValue((volume.Name, typeof(T)), out Work? work) ||
         (!work.IsRunning && nowMs >= work.UntilMs);
 
-    private ControlAction? FailOver(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
+    private ControlAction? FailOver(
+        ControlMoment moment, VolumeRecord volume, string trouble, List<ControlNote> notes)
     {
         AttachmentRecord? standby = volume.Sharing?.Standby is { } partner &&
             _watch.IsThere(partner.Node, moment.NowMs) ? partner : null;
@@ -185,9 +208,9 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             (standby is null || !volume.Sharing!.IsTurnWanted);
         AttachmentRecord attachment = volume.Attachment!;
 
-        // A job's attachment has no users for a scheduler to move, and a standby has been chosen already.
-        bool releases =
-            volume.Failover == FailoverPolicy.Release && standby is null && !attachment.IsTemporary;
+        // No scheduler moves a job or an NVMe host, and a standby has been chosen already.
+        bool releases = volume.Failover == FailoverPolicy.Release && standby is null &&
+            attachment is { IsTemporary: false, Nvme: null };
         if (isManual || !volume.IsComplete || !IsFree<TakeOverAction>(volume, moment.NowMs) ||
             !IsFree<ReleaseAction>(volume, moment.NowMs))
         {
@@ -196,25 +219,25 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
         NodeRecord? from = moment.State.Node(attachment.Node);
         string host = from?.Name ?? $"{attachment.Node}";
-        string silent = $"node {host}, which has volume {volume.Name}, is silent";
+        string cause = $"node {host}, which has volume {volume.Name}, is {trouble}";
         NodeRecord? to = null;
         string? problem = FailoverRules.ProblemOf(volume, standby?.Node ?? 0, moment.UnixMs) ??
             Hosts.Choose(moment.State, volume, moment.NowMs, out to);
         if (problem is not null || to is null)
         {
-            Tell(volume.Name, new ControlNote("failover-waits", volume.Name, $"{silent}; {problem}"), notes);
+            Tell(volume.Name, new ControlNote("failover-waits", volume.Name, $"{cause}; {problem}"), notes);
             return null;
         }
 
         if (releases)
         {
-            var note = new ControlNote("released", volume.Name, $"{silent}; the volume is released");
+            var note = new ControlNote("released", volume.Name, $"{cause}; the volume is released");
             Tell(volume.Name, note, notes);
             return new ReleaseAction(
                 volume.Name, note.Text, new ReleaseVolume(volume.Name, attachment.Epoch, moment.UnixMs));
         }
 
-        string reason = $"{silent}; node {to.Name} takes over";
+        string reason = $"{cause}; node {to.Name} takes over";
         Tell(volume.Name, new ControlNote("failover", volume.Name, reason), notes);
         return new TakeOverAction(volume.Name, reason, new AttachVolume(
             volume.Name, to.Id, _watch.BeatOf(to.Id)!.Nonce, After: volume.Epoch, Above: 0)
@@ -223,10 +246,11 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             IsDevice = attachment.IsDevice,
             IsReadOnly = attachment.IsReadOnly,
             VhostUser = attachment.VhostUser,
+            Nvme = NvmeOrder.Continuing(attachment.Nvme),
             Nbd = standby?.Nbd ?? HostChoice.NbdOn(attachment.Nbd, from, to),
             SecureNbd = standby?.SecureNbd ?? (attachment.SecureNbd is { } secure
                 ? secure with { Address = HostChoice.NbdOn(secure.Address, from, to)! } : null),
-            Reason = $"node {host} was silent",
+            Reason = $"node {host} was {trouble}",
             NowMs = moment.UnixMs,
             Configuration = volume.Degrade == DegradePolicy.Auto ? volume.Configuration.Number : null,
         })

@@ -28,6 +28,12 @@ internal sealed record ControlOptions
     /// </summary>
     public int UnheardMs { get; init; } = 60_000;
 
+    /// <summary>
+    /// How long an NVMe host may be connected to other nodes but not to its volume's, before the volume moves
+    /// to one of those. By default, a host reconnects every 10 s.
+    /// </summary>
+    public int PathlessMs { get; init; } = 15_000;
+
     /// <summary>How long a node may be down before its replicas are rebuilt elsewhere; 0 for never.</summary>
     public long RebuildMs { get; init; } = 600_000;
 

@@ -16,6 +16,7 @@ internal sealed record LiveNode(Heartbeat Beat, long AliveMs)
         {
             Node = report.Node, Nonce = 1, HasDevices = report.HasDevices ?? true, IsPausing = false,
             Level = report.Level ?? 0, Heard = [],
+            NvmePaths = Heartbeat.VolumesOf(report.NvmePaths),
             Volumes =
             [
                 .. report.Attachments.Select(one => new HeldVolume(

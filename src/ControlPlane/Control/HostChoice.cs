@@ -36,7 +36,8 @@ internal sealed class HostChoice(NodeWatch watch)
         if (fit.Length == 0)
         {
             return "no other node can take over: no reachable node is active" +
-                (attachment.IsDevice ? " and has a ublk driver" : "");
+                (attachment.IsDevice ? " and has a ublk driver" : "") +
+                (attachment.Nvme is null ? "" : " and serves NVMe/TCP");
         }
 
         IReadOnlyList<int> inSync = watch.BeatOf(attachment.Node)?.Of(volume)?.InSync ?? [];
@@ -44,12 +45,18 @@ internal sealed class HostChoice(NodeWatch watch)
         // A program below the cluster's level may not learn that it has got the volume.
         chosen = fit
             .OrderByDescending(node => watch.BeatOf(node.Id)!.Level >= state.Level)
+            .ThenByDescending(node => HasPath(volume, node.Id))
             .ThenByDescending(node => RankOf(volume, node.Id, inSync))
             .ThenByDescending(node => watch.AliveMs(node.Id, nowMs) >= SteadyMs)
             .ThenBy(node => AttachmentsOf(state, node.Id))
             .ThenBy(node => node.Id).First();
         return null;
     }
+
+    /// <summary>Whether a volume's NVMe host reaches a node that could serve it, but not its writer.</summary>
+    public bool IsPathElsewhere(ClusterState state, VolumeRecord volume, long nowMs) =>
+        volume.Attachment is { Nvme: not null } now && watch.IsThere(now.Node, nowMs) &&
+        !HasPath(volume, now.Node) && state.Nodes.Any(node => IsFit(node, now, nowMs) && HasPath(volume, node.Id));
 
     /// <summary>The NBD address of a volume after it moves to another node.</summary>
     /// <param name="nbd">The previous address; null for none.</param>
@@ -96,7 +103,11 @@ internal sealed class HostChoice(NodeWatch watch)
         node.Id != attachment.Node && !node.IsWitness && watch.BeatOf(node.Id) is { } beat &&
         watch.IsThere(node.Id, nowMs) &&
         node.Standing == NodeStanding.Active &&
-        (!attachment.IsDevice || beat.HasDevices);
+        (!attachment.IsDevice || beat.HasDevices) &&
+        (attachment.Nvme is null || beat.NvmePaths is not null);
+
+    private bool HasPath(VolumeRecord volume, uint node) =>
+        watch.BeatOf(node)?.NvmePaths?.Contains(volume.Name) == true;
 
     // Reads from a local replica avoid the network, and an in-sync replica can serve all reads. An excluded
     // one serves none until it is back.

@@ -195,12 +195,13 @@ internal static class AttachmentCauses
                 _ => "is cordoned",
             };
             string? target = s.IsCurrent && s.CanRecover ? s.NodeToAttach : null;
+            string users = s.Facts.Record.Attachment?.Nvme is null
+                ? $"its device on node {name} is then removed" : "its NVMe host follows it";
             yield return Findings.Of(FindingCode.AttachedOnLeaving,
                 isLeaving ? Severity.Warning : Severity.Note,
                 $"volume {s.Volume} is attached to node {name}, which {how}: " + (target is null
                     ? "no other node can take the volume now."
-                    : $"it can move to node {target} without data loss; its device on node {name} is then " +
-                        "removed."),
+                    : $"it can move to node {target} without data loss; {users}."),
                 target is null ? OperatorCommand.ListNodes : OperatorCommand.Move(s.Volume, target));
         }
     }

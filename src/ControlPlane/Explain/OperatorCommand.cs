@@ -113,6 +113,7 @@ internal static class OperatorCommand
         };
         string device = former switch
         {
+            { Nvme: { } host } => $" --nvme {Quote(host)}",
             { VhostUser: { } path } => path == "" ? " --vhost-user" : $" --vhost-user {Quote(path)}",
             { IsDevice: false, NbdAddress: not null } => "",
             _ => " --ublk",

@@ -195,6 +195,7 @@ internal sealed class UpgradePlanner(
 
     private static string UsersOf(VolumeSituation s) =>
         (s.Facts.Record.Attachment is { IsDevice: true } ? ", and its device stays" : "") +
+        (s.Facts.Record.Attachment?.Nvme is null ? "" : ", and its NVMe host waits") +
         (s.Facts.Record.Attachment?.NbdAddress is null ? "" : ", and its NBD clients must reconnect");
 
     // Two builds of one version and level have no order.

@@ -13,6 +13,7 @@ internal static class VolumeExplainer
         .. AttachmentCauses.All,
         .. SharingCauses.All,
         .. WriterCauses.All,
+        .. NvmeCauses.All,
         .. FailoverCauses.All,
         .. ScrubCauses.All,
         .. ExclusionCauses.All,

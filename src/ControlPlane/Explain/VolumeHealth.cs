@@ -47,7 +47,7 @@ internal static class VolumeHealth
     private static string OfServed(VolumeSituation situation)
     {
         if (!situation.CanServe || situation.Writer is { LacksLease: true } ||
-            situation.Facts.Record.Restore?.Problem is not null)
+            situation.Facts.Record.Restore?.Problem is not null || NvmeCauses.IsHostStopped(situation))
         {
             return Suspended;
         }

@@ -140,8 +140,11 @@ internal sealed class VolumeSituation
     /// </summary>
     public string? NodeToAttach => Facts.Nodes
         .Where(node => node is { IsReachable: true, Standing: NodeStanding.Active, IsWitness: false } &&
-            node.Name != AttachedNode)
-        .OrderByDescending(node => Replicas.Any(replica => replica.Node == node.Name &&
+            node.Name != AttachedNode &&
+            Facts.View.Attachment?.Nvme?.Paths.Any(path => path.Node == node.Name) != false)
+        .OrderByDescending(node =>
+            Facts.View.Attachment?.Nvme?.Paths.Any(path => path.Node == node.Name && path.IsConnected()))
+        .ThenByDescending(node => Replicas.Any(replica => replica.Node == node.Name &&
             replica is { CanAnswer: true, IsVoided: false, IsExcluded: false }))
         .ThenByDescending(node => node.Name == Facts.AskedNode).ThenBy(node => node.Id)
         .FirstOrDefault()?.Name;

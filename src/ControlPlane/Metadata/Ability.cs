@@ -42,5 +42,6 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(ClusterRules.ScaleLevel, "bulk-failover", "failover of many volumes in one step"),
         new(ClusterRules.AdoptionLevel, "adoption", "disk add for a disk of a replaced node, or a moved one"),
         new(ClusterRules.SerialsLevel, "serials", "distinct serial numbers for names that begin alike"),
+        new(ClusterRules.NvmeLevel, "nvme", "volume attach --nvme"),
     ];
 }

@@ -82,10 +82,12 @@ internal sealed class AddressBook(string? directory, Func<ClusterState> state)
     {
         lock (_lock)
         {
+            // An older release passes a contact on without the members that it does not know.
             NodeContact[] merged =
             [
                 .. _contacts.Concat(heard.Where(IsValid)).OrderBy(one => one.Node)
-                    .ThenByDescending(one => one.Version).DistinctBy(one => one.Node),
+                    .ThenByDescending(one => one.Version).ThenBy(one => one.Nvme is null)
+                    .DistinctBy(one => one.Node),
             ];
             if (!merged.SequenceEqual(_contacts))
             {

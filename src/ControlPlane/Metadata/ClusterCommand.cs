@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Ublk.ControlPlane.Nvme;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -242,6 +243,9 @@ internal sealed record AttachVolume(string Volume, uint Node, ulong Nonce, ulong
 
     /// <summary>The path of its vhost-user socket; empty for the default one; null for none.</summary>
     public string? VhostUser { get; init; }
+
+    /// <summary>Its export over NVMe/TCP; null for none.</summary>
+    public NvmeOrder? Nvme { get; init; }
 
     /// <summary>Whether its frontends refuse writes.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]

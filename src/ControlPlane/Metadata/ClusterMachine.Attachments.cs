@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Nvme;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -30,7 +31,13 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Refused, ClusterRules.NotReady(volume));
         }
 
-        bool hasFrontend = attach is not { IsDevice: false, Nbd: null, SecureNbd: null, VhostUser: null };
+        if (NvmeRules.ProblemOf(volume, attach) is { } problem)
+        {
+            return Change.Not(CommandStatus.Refused, problem);
+        }
+
+        bool hasFrontend =
+            attach is not { IsDevice: false, Nbd: null, SecureNbd: null, VhostUser: null, Nvme: null };
         if (hasFrontend && volume.Unavailability is { } why)
         {
             return Change.Not(CommandStatus.Refused, why);
@@ -75,6 +82,7 @@ internal static partial class ClusterMachine
         // Another node ends a sharing. If that is the standby, its clients go on.
         bool isSameNode = now?.Node == attach.Node;
         ulong epoch = Math.Max(volume.Epoch, attach.Above) + 1;
+        ulong lastEpoch = epoch + ClusterRules.EpochsAtOnce - 1;
         ulong? sharedUpTo = null;
         if (isSameNode)
         {
@@ -87,18 +95,19 @@ internal static partial class ClusterMachine
 
         return To(state, volume with
         {
-            Epoch = epoch + ClusterRules.EpochsAtOnce - 1,
+            Epoch = lastEpoch,
             Failovers = attach.Reason is null
                 ? volume.Failovers : FailoverRules.After(volume.Failovers, attach.NowMs),
             Attachment = new AttachmentRecord
             {
                 Node = attach.Node, Nonce = attach.Nonce, Epoch = epoch, IsDevice = attach.IsDevice,
                 Nbd = attach.Nbd, SecureNbd = attach.SecureNbd, IsReadOnly = attach.IsReadOnly,
-                VhostUser = attach.VhostUser,
+                VhostUser = attach.VhostUser, Nvme = attach.Nvme?.Host,
                 Reason = attach.Reason ?? (isSameNode ? now!.Reason : null),
                 SharedUpTo = sharedUpTo,
             },
-            Sharing = isSameNode ? volume.Sharing : null,
+            Nvme = NvmeRules.After(volume, attach, lastEpoch),
+            Sharing = isSameNode && attach.Nvme is null ? volume.Sharing : null,
             Released = volume.Released?.Node == attach.Node && attach.IsDevice ? null : volume.Released,
         }) with { Epoch = epoch };
     }

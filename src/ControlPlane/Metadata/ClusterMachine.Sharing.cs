@@ -11,7 +11,7 @@ internal static partial class ClusterMachine
         }
 
         if (share.Standby is not { Nonce: > 0 and <= long.MaxValue, IsTemporary: false } standby ||
-            ClusterRules.ProblemOfNbd(standby.NbdAddress) is not null)
+            standby.Nvme is not null || ClusterRules.ProblemOfNbd(standby.NbdAddress) is not null)
         {
             return Change.Not(CommandStatus.Invalid, "a value of the attachment is out of range");
         }

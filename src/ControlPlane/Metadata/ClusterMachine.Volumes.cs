@@ -264,7 +264,11 @@ internal static partial class ClusterMachine
 
         if (confirm.Number == volume.Configuration.Number)
         {
-            return To(state, volume with { InForce = confirm.Number });
+            return To(state, volume with
+            {
+                InForce = confirm.Number,
+                Nvme = volume.Nvme is { } nvme ? nvme with { SizeBytes = volume.Configuration.SizeBytes } : null,
+            });
         }
 
         return Change.Not(CommandStatus.Conflict,

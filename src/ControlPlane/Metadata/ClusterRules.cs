@@ -29,7 +29,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = AdoptionLevel;
+    public const int Level = NvmeLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -81,6 +81,9 @@ internal static class ClusterRules
 
     /// <summary>Level of <see cref="VolumeRecord.HasHashedSerial"/>.</summary>
     public const int SerialsLevel = AdoptionLevel;
+
+    /// <summary>Level of <see cref="AttachVolume.Nvme"/>.</summary>
+    public const int NvmeLevel = 17;
 
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;

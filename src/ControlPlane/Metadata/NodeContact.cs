@@ -9,6 +9,9 @@ namespace Ublk.ControlPlane.Metadata;
 /// <param name="Version">Of two contacts of a node, the one with the higher version is the newer.</param>
 internal sealed record NodeContact(uint Node, string Address, string? DataAddress, int Level, long Version)
 {
+    /// <summary>The IP address and port at which it listens for NVMe hosts; null for none.</summary>
+    public string? Nvme { get; init; }
+
     /// <summary>The contact with other addresses; null leaves one unchanged.</summary>
     /// <param name="address">HOST:PORT, checked.</param>
     /// <param name="dataHost">A checked host; empty for none.</param>

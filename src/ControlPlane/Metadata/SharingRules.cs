@@ -12,6 +12,12 @@ internal static class SharingRules
                 $"qublk volume attach {volume.Name} --node {node.Name}";
         }
 
+        if (volume.Attachment.Nvme is not null)
+        {
+            return $"volume {volume.Name} has an NVMe host, which follows it without sharing; use: " +
+                $"qublk volume move {volume.Name} {node.Name}";
+        }
+
         return volume.AttachmentOn(node.Id) is null ? ObstacleOf(state, volume) : null;
     }
 

@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Ublk.ControlPlane.Nvme;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -50,6 +51,9 @@ internal sealed record AttachmentRecord
     /// <summary>The path of its vhost-user socket; empty for the default one; null for none.</summary>
     public string? VhostUser { get; init; }
 
+    /// <summary>The NQN of the host that uses it over NVMe/TCP; null for none.</summary>
+    public string? Nvme { get; init; }
+
     /// <summary>Whether its frontends refuse writes.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsReadOnly { get; init; }
@@ -60,7 +64,7 @@ internal sealed record AttachmentRecord
 
     /// <summary>Whether it has no frontend, because it only serves a change of the volume.</summary>
     [JsonIgnore]
-    public bool IsTemporary => !IsDevice && (NbdAddress ?? VhostUser) is null;
+    public bool IsTemporary => !IsDevice && (NbdAddress ?? VhostUser ?? Nvme) is null;
 
     /// <summary>The reason for the automatic failover to this node; null if an operator chose it.</summary>
     public string? Reason { get; init; }
@@ -155,6 +159,9 @@ internal sealed record VolumeRecord
 
     /// <summary>Where it is attached; null if detached.</summary>
     public AttachmentRecord? Attachment { get; init; }
+
+    /// <summary>Null if it never had an NVMe host.</summary>
+    public NvmeRecord? Nvme { get; init; }
 
     /// <summary>Its second node during a live migration; otherwise null.</summary>
     public SharingRecord? Sharing { get; init; }

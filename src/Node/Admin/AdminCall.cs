@@ -144,6 +144,7 @@ internal sealed class AdminCall(
         object? shown = body switch
         {
             NodeRequest { Token: not null } join => join with { Token = "TOKEN" },
+            AttachRequest { NvmeSecret.Length: > 0 } attach => attach with { NvmeSecret = "SECRET" },
             StandbySettings { Access: not null } standby => standby with { Access = "ACCESS" },
             _ => body,
         };

@@ -52,6 +52,7 @@ internal static class RemoteRules
         AttachRequest { Nbd.Length: > 0 } or AttachRequest { TlsCert: not null } or
             ShareRequest { Nbd.Length: > 0 } =>
             RefusalOf(access, AccessRole.Administer, "naming an NBD address or TLS files on a node"),
+        AttachRequest { Nvme: not null } => RefusalOf(access, AccessRole.Administer, "naming an NVMe host"),
         AttachRequest { VhostUser.Length: > 0 } =>
             RefusalOf(access, AccessRole.Administer, "naming a socket on a node"),
         _ => null,

@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.ControlPlane.Nvme;
 using Ublk.Node.Drills.Agent;
 using Ublk.Node.Drills.Faults;
 using Ublk.Node.Hosting;
@@ -102,7 +103,13 @@ internal sealed class DrillParticipant(DrillContext services)
             return "an operator has forbidden drills; to lift that: qublk drill allow";
         }
 
-        if (isTarget && request.Scenario.Harm == Harm.Kill && !new ServiceNotifier().HasManager)
+        if (request.Roles is { NvmeClient: not null } roles && roles.Replicas.Contains(services.Self) &&
+            !Node.Services.Nvme.IsOn)
+        {
+            return "it does not serve NVMe/TCP; set \"nvme\": \"on\" in qublk.json, and restart its daemon";
+        }
+
+        if (isTarget && request.Scenario.Kills && !new ServiceNotifier().HasManager)
         {
             return "no service manager would start its daemon again; run it as qublk.service";
         }
@@ -274,6 +281,7 @@ internal sealed class DrillParticipant(DrillContext services)
                 Data = Path.GetFullPath(Node.Directory.Root), Image = ImageOf(request),
                 DeadlineNs = deadlineNs,
                 Addresses = AddressesOf(isOwn: true), PeerAddresses = AddressesOf(isOwn: false),
+                NvmeAddresses = [.. NvmePort.All(Node.Metadata.State, Node.Addresses).Select(one => one.Address)],
             },
         };
     }

@@ -79,6 +79,8 @@ internal sealed class DrillReview
             Abort = machine.Abort, AreImagesEqual = _evidence.AreImagesEqual,
             IsHistoryComplete = _evidence.IsHistoryComplete, HasRecovered = machine.HasRecovered,
             Stuck = machine.IsStuck ? UndoOf(_evidence.Drill, _evidence.Fault) : null,
+            FailedNvmeRequests = _evidence.Nodes.Where(node => node.Node.Id == _request.Roles.NvmeClient)
+                .Sum(node => node.Events.Count(one => one.Error is not null)),
             MissingProof = ["it began"],
             LacksFailover = _request.Scenario.Silences && !_request.Roles.HitsWitness && hosts.Count < 2,
         };
@@ -109,7 +111,8 @@ internal sealed class DrillReview
             _request.Scenario.NotShown, .. Scenarios.NeverShown,
             .. _request.Scenario is { HitsLink: true, LosesReplica: true } && _evidence.Seen.Lagged.Count == 0
                 ? (string[])["a resync: the writer's window kept what the replica missed; raise --for"] : [],
-            .. _request.Roles.IsMounted ? [] : (string[])["the ublk frontend: the load used NBD"],
+            .. _request.Roles is not { IsMounted: false, NvmeClient: null } ? []
+                : (string[])["the ublk frontend: the load used NBD"],
             "a read that is stale by less than " +
             $"{2 * _evidence.Nodes.Max(UncertaintyMs):F1} ms, because clocks are compared no better",
         ],

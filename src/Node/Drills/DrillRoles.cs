@@ -37,6 +37,9 @@ internal sealed record DrillRoles
     /// <summary>Whether the drill volume is a device with a filesystem, instead of an NBD export.</summary>
     public bool IsMounted { get; init; }
 
+    /// <summary>The node whose agent uses the drill volume as an NVMe host; null for none.</summary>
+    public uint? NvmeClient { get; init; }
+
     /// <summary>
     /// Chooses the nodes. The same cluster gives the same answer, so a dry run shows the real drill.
     /// </summary>
@@ -50,7 +53,7 @@ internal sealed record DrillRoles
                 .OrderBy(node => node < coordinator).ThenBy(node => node),
         ];
         bool hitsWitness = state.Node(named ?? 0) is { IsWitness: true } && !scenario.IsRehearsal;
-        if (hitsWitness && !scenario.HitsNode)
+        if (hitsWitness && (!scenario.HitsNode || scenario.Harm == Harm.NvmeKill))
         {
             throw new CommandException(ExitCode.Usage,
                 $"{scenario.Name} cannot hit node {request.Node}: a witness stores and serves no volume",
@@ -87,6 +90,7 @@ internal sealed record DrillRoles
         {
             Target = target, Host = host, Replicas = replicas, WriteQuorum = quorum,
             HitsWitness = hitsWitness,
+            NvmeClient = scenario.Harm == Harm.NvmeKill ? coordinator : null,
             Degrades = scenario.LosesReplica &&
                 DegradeRules.UsualFor(state, replicas.Length) == DegradePolicy.Auto,
             Holder = scenario switch

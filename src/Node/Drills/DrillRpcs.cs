@@ -87,6 +87,10 @@ internal sealed record PeerDrillRequest(string Drill, DrillRequest Request, Dril
     [JsonIgnore]
     public Scenario Scenario => Scenarios.Named(Request.Scenario);
 
+    /// <summary>The NQN of the drill's NVMe host, which no stranger can guess.</summary>
+    [JsonIgnore]
+    public string NvmeHost => $"nqn.2014-08.org.nvmexpress:drill:{VolumeId}";
+
     /// <summary>The time from arming to the fault's deadline.</summary>
     [JsonIgnore]
     public long FaultNs => (Scenario.IsOneAct ? Scenario.MaxSeconds : Request.Seconds) * DrillRules.Second;
@@ -106,6 +110,9 @@ internal sealed record LocalFacts
     public required IReadOnlyList<string> Addresses { get; init; }
 
     public required IReadOnlyList<string> PeerAddresses { get; init; }
+
+    /// <summary>Where the nodes serve NVMe/TCP; null from an older daemon.</summary>
+    public IReadOnlyList<string>? NvmeAddresses { get; init; }
 
     /// <summary>This node's image of the drill volume; null if it has none.</summary>
     public string? Image { get; init; }

@@ -139,11 +139,14 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
 
     private async Task PrepareAsync()
     {
-        bool isMounted = _request.Roles.IsMounted;
-        _ = await services.Cluster.AskAsync(
-            _request.Roles.Host, NodeRpcs.Attach,
-            new() { Volume = DrillVolume.Name, IsDevice = isMounted, Nbd = isMounted ? null : "" },
-            CancellationToken.None);
+        var attach = new PeerAttachRequest { Volume = DrillVolume.Name };
+        attach = _request.Roles switch
+        {
+            { IsMounted: true } => attach with { IsDevice = true },
+            { NvmeClient: not null } => attach with { Nvme = new(_request.NvmeHost) { MayBegin = true } },
+            _ => attach with { Nbd = "" },
+        };
+        _ = await services.AskAsync(_request.Roles.Host, NodeRpcs.Attach, attach);
         _ = await Task.WhenAll(
             drill.Nodes.Select(node => services.AskAsync(node.Id, DrillRpcs.StartLoad, _request)));
     }

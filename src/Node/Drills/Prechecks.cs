@@ -171,7 +171,7 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
         _scenario.Silences && IsServedByTarget(volume) && volume.Failover == FailoverPolicy.Auto;
 
     private bool GetsErrors(VolumeRecord volume) => IsServedByTarget(volume) &&
-        (_scenario.Harm == Harm.Fence || FailsOver(volume) ||
+        (((_scenario.Harm == Harm.Fence || FailsOver(volume)) && volume.Attachment!.Nvme is null) ||
             (_scenario.Silences && OnQuorumLossOf(volume) == QuorumLossPolicy.Error) ||
             (_scenario.EndsDaemon && volume.Attachment!.NbdAddress is not null));
 

@@ -18,6 +18,7 @@ internal enum Harm
     DiskFull,
     Rot,
     Kill,
+    NvmeKill,
     Freeze,
     CutOff,
     Deaf,
@@ -58,7 +59,9 @@ internal sealed record Scenario(Harm Harm, string Summary, string Means, string 
 
     public bool DropsPackets => Harm is >= Harm.CutOff and <= Harm.Lossy;
 
-    public bool EndsDaemon => Harm is Harm.Kill or Harm.Restart;
+    public bool Kills => Harm is Harm.Kill or Harm.NvmeKill;
+
+    public bool EndsDaemon => Kills || Harm == Harm.Restart;
 
     /// <summary>Whether the coordinator cannot reach the target's agent during the fault.</summary>
     public bool HidesAgent => Silences || EndsDaemon;
@@ -79,7 +82,7 @@ internal sealed record Scenario(Harm Harm, string Summary, string Means, string 
     public int MaxSeconds => Harm switch
     {
         Harm.Freeze => 15,
-        Harm.Kill => LongestKillSeconds,
+        _ when Kills => LongestKillSeconds,
         Harm.Site => 86_400,
         _ => 60,
     };

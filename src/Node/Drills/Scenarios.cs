@@ -15,6 +15,9 @@ internal static class Scenarios
         "nftables drops packets between the node and its peers on the cluster's ports; the kernel expires " +
         "the rules";
     private const string PacketLimit = "the loss of the network for other programs: only the cluster's ports";
+    private const string KillMeans =
+        "SIGKILL; the next daemon waits for a hold file, which has its end time in it";
+
     private const string GoesOn = "writes go on without that replica, and it catches up afterwards";
     private const string FailsOver = "another node takes the volume over by itself, and the node rejoins";
     private const string ByCommand = "automatic failover, which needs a drill on a node";
@@ -48,9 +51,11 @@ internal static class Scenarios
         new(Harm.Rot, "changes one block in the image of one replica",
             "the agent overwrites a cold block of the drill volume; a scrub undoes it",
             "a scrub finds and repairs exactly that block", "that other volumes are free of rot: scrub them"),
-        new(Harm.Kill, "kills a node's daemon and keeps it down",
-            "SIGKILL; the next daemon waits for a hold file, which has its end time in it", FailsOver,
+        new(Harm.Kill, "kills a node's daemon and keeps it down", KillMeans, FailsOver,
             "the loss of the host's memory: its kernel keeps running"),
+        new(Harm.NvmeKill, "kills the daemon that serves a connected NVMe host", KillMeans,
+            "an NVMe host follows the volume to another node, and none of its requests fails",
+            "your hosts' kernels and links: the coordinator's agent plays the host"),
         new(Harm.Freeze, "freezes a node's daemon",
             "SIGSTOP; a kernel timer of the daemon sends SIGCONT at the deadline", FailsOver,
             "a hung kernel: TCP still answers"),

@@ -30,6 +30,8 @@ internal sealed record VerdictFacts(DrillRequest Request, Judgement Judgement)
     /// <summary>Whether the volume should have failed over, and did not.</summary>
     public bool LacksFailover { get; init; }
 
+    public int FailedNvmeRequests { get; init; }
+
     public double RecoverySeconds { get; init; }
 
     /// <summary>Null if the replicas did not get in sync.</summary>
@@ -94,6 +96,7 @@ internal static class VerdictRules
     private static IEnumerable<string?> MissesOf(VerdictFacts facts) =>
     [
         If(facts.LacksFailover, "the volume did not fail over"),
+        If(facts.FailedNvmeRequests > 0, $"{facts.FailedNvmeRequests} requests of the NVMe host failed"),
         If(facts.RecoverySeconds > facts.Request.MaxRecoverySeconds,
             $"writes paused for {facts.RecoverySeconds:F1} s; the objective is " +
             $"{facts.Request.MaxRecoverySeconds} s"),

@@ -18,9 +18,9 @@ internal static class ListenPorts
     /// Checks that all ports can be bound, before any step that could not be undone without them.
     /// </summary>
     /// <exception cref="CommandException">A port cannot be bound.</exception>
-    public static void Require(IPAddress listen, NodeContact contact)
+    public static void Require(NodeSettings settings, NodeContact contact)
     {
-        string address = contact.Address;
+        (IPAddress listen, string address) = (settings.Listen, contact.Address);
         if (contact.DataAddress is { } data && !listen.Equals(IPAddress.Any) &&
             !listen.Equals(IPAddress.IPv6Any))
         {
@@ -32,19 +32,28 @@ internal static class ListenPorts
         foreach (EndPoint port in (EndPoint[])
             [NodePorts.Sessions(address), NodePorts.Http(address), NodePorts.Log(address)])
         {
-            IPEndPoint place = At(listen, port);
-            using var socket = new Socket(place.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
-            try
-            {
-                socket.Bind(place);
-            }
-            catch (SocketException failure)
-            {
-                throw new CommandException(PublicListener.CodeOf(failure),
-                    $"cannot listen at {place}: {failure.Message}",
-                    "choose other ports with --address HOST:PORT, another address with the daemon's " +
-                    "--listen, or stop the process that uses the port");
-            }
+            Require(At(listen, port),
+                "choose other ports with --address HOST:PORT, another address with the daemon's " +
+                "--listen, or stop the process that uses the port");
+        }
+
+        if (settings.Nvme is { } nvme)
+        {
+            Require(nvme, "give the setting nvme another address or port, or stop what uses that port");
+        }
+    }
+
+    private static void Require(IPEndPoint place, string advice)
+    {
+        using var socket = new Socket(place.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+        try
+        {
+            socket.Bind(place);
+        }
+        catch (SocketException failure)
+        {
+            throw new CommandException(
+                PublicListener.CodeOf(failure), $"cannot listen at {place}: {failure.Message}", advice);
         }
     }
 }

@@ -25,8 +25,11 @@ internal sealed class NodeArrival(
     {
         await Guard.RequireAloneAsync();
         NodeContact contact = peers.Addresses.Of(Self.Node, Self.Address)
-            .At(settings.Address, settings.DataAddress) with { Level = ClusterRules.Level };
-        ListenPorts.Require(settings.Listen, contact);
+            .At(settings.Address, settings.DataAddress) with
+        {
+            Level = ClusterRules.Level, Nvme = settings.Nvme?.ToString(),
+        };
+        ListenPorts.Require(settings, contact);
         peers.Addresses.Update(contact, time.GetUtcNow());
         return contact.Address;
     }

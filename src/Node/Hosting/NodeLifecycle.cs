@@ -65,7 +65,7 @@ internal sealed class NodeLifecycle(
 
             if (request.Address.Length > 0)
             {
-                ListenPorts.Require(settings.Listen, ContactOf(0, request.Address, request));
+                ListenPorts.Require(settings, ContactOf(0, request.Address, request));
             }
 
             string disk = DiskProbe.Summary(DiskProbe.Run(directory.Root, context.Time));

@@ -6,6 +6,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Identity;
+using Ublk.ControlPlane.Nvme;
 using Ublk.Node.Logging;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
@@ -110,6 +111,9 @@ internal sealed record NodeSettings
     /// <summary>Where the node serves the admin API over HTTPS; null for nowhere.</summary>
     public IPEndPoint? Remote { get; init; }
 
+    /// <summary>Where the node serves NVMe/TCP; null for nowhere.</summary>
+    public IPEndPoint? Nvme { get; init; }
+
     /// <summary>Who is told of this node's events: webhooks (HTTP URLs) and programs (file URLs).</summary>
     public IReadOnlyList<Uri> Notify { get; init; } = [];
 
@@ -174,7 +178,8 @@ internal sealed record NodeSettings
             Drills = Parse(configuration, "drills", DrillConsent.Off, TryEnum, "off, volume or node"),
             Web = Parse<IPEndPoint?>(configuration, "web", null, TryWeb,
                 $"off, or an IP address with or without a port, such as 127.0.0.1:{WebPort}"),
-            Remote = RemoteOf(configuration, listen),
+            Remote = ListenerOf(configuration, "remote", listen, RemotePort),
+            Nvme = ListenerOf(configuration, "nvme", listen, NvmePort.Default),
             Notify = Parse<Uri[]>(configuration, "notify", [], TryReceivers, "receivers"),
             NotifySeverity = Parse(
                 configuration, Spelled(configuration, "notify-severity"), EventSeverity.Warning, TryEnum,
@@ -228,15 +233,16 @@ internal sealed record NodeSettings
     }
 
     // With 'on', clients of IPv4 and IPv6 are served unless 'listen' names one address.
-    private static IPEndPoint? RemoteOf(IConfigurationRoot configuration, IPAddress listen) =>
-        configuration["remote"]?.ToLowerInvariant() switch
+    private static IPEndPoint? ListenerOf(
+        IConfigurationRoot configuration, string name, IPAddress listen, int port) =>
+        configuration[name]?.ToLowerInvariant() switch
         {
             "on" or "true" => new IPEndPoint(
-                listen.Equals(IPAddress.Any) && Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : listen,
-                RemotePort),
+                listen.Equals(IPAddress.Any) && Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : listen, port),
             "false" => null,
-            _ => Parse<IPEndPoint?>(configuration, "remote", null, TryRemote,
-                $"on, off, or an IP address with or without a port, such as 0.0.0.0:{RemotePort}"),
+            _ => Parse<IPEndPoint?>(
+                configuration, name, null, (text, out place) => TryListener(text, port, out place),
+                $"on, off, or an IP address with or without a port, such as 0.0.0.0:{port}"),
         };
 
     // The name of an environment variable cannot have a dash.
@@ -256,7 +262,7 @@ internal sealed record NodeSettings
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
             "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills", "pacing",
             "web", "notify", "notify-severity", "telemetry", "polling", "remote", "snapshot-room", "batching",
-            "fast-records", "status-timeout", "rebuild-slots", "backlog", "hot-set", "keep-free",
+            "fast-records", "status-timeout", "rebuild-slots", "backlog", "hot-set", "keep-free", "nvme",
         ];
 
     private delegate bool Parser<T>(string text, out T value);
@@ -306,9 +312,6 @@ internal sealed record NodeSettings
     }
 
     private static bool TryWeb(string text, out IPEndPoint? web) => TryListener(text, WebPort, out web);
-
-    private static bool TryRemote(string text, out IPEndPoint? remote) =>
-        TryListener(text, RemotePort, out remote);
 
     private static bool TryListener(string text, int usualPort, out IPEndPoint? place)
     {

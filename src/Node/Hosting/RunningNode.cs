@@ -9,6 +9,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Ublk;
 using Ublk.Node.Disks;
 using Ublk.Node.Logging;
+using Ublk.Node.Nvme;
 using Ublk.Node.Peers;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
@@ -38,7 +39,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         NodeDirectory directory, ClusterMetadata metadata, NodeCredentials credentials, PeerClients peers,
         VolumeServices host, NodeVolumes volumes, Certifier certifier,
         CertificateRenewer certificates, PeerServer server, VoterReconciler voters,
-        SynchronizedController control, IReadOnlyList<string> seeds, SnapshotStore store,
+        SynchronizedController control, NodeSettings settings, SnapshotStore store,
         DuplicateGuard guard, NodeContext context)
     {
         Directory = directory;
@@ -63,7 +64,9 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
             context.WatchAsync("list of replicas", host.Replicas.FollowAsync(ending), ending),
             store.RunAsync(loop => context.WatchAsync("store of snapshots", loop, ending), ending),
             context.WatchAsync("search for duplicates", guard.RunAsync(context.OnFault, ending), ending),
-            context.WatchAsync("exchange of addresses", exchange.RunAsync(metadata, seeds, ending), ending));
+            context.WatchAsync("NVMe listener", new NvmeListener(host).RunAsync(settings.Nvme, ending), ending),
+            context.WatchAsync(
+                "exchange of addresses", exchange.RunAsync(metadata, settings.Peers, ending), ending));
     }
 
     /// <summary>The node's directory.</summary>
@@ -136,6 +139,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         BadDisks = _host.Replicas.Disks.All.Where(disk => disk.Health.State != DiskState.Ok)
             .Select(disk => disk.Name).ToArray() is [_, ..] bad ? bad : null,
         Heard = Control.Heard(),
+        NvmePaths = Heartbeat.VolumesOf(_host.Nvme.Report()),
         Volumes = held,
     };
 
@@ -221,6 +225,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
             Addresses = book,
             Loops = loops,
             Replicas = replicas,
+            Nvme = new NvmeVolumes(metadata, loops, isOn: settings.Nvme is not null && !isWitness),
             Driver = ublk,
             HasDevices = ublk is not null || (!isWitness && NbdDriver.Open() is not null),
             Run = run,
@@ -284,7 +289,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
                 identity, credentials, certifier, new CaRotator(metadata, levels, time),
                 host.Events, log, time),
             server, VoterReconciler.Start(metadata, peers, control.SilenceOf, time, log), control,
-            settings.Peers, store, guard, context)
+            settings, store, guard, context)
         {
             Freezes = freezes,
             Work = agent.Work,

@@ -46,6 +46,7 @@ internal static class ShownSettings
         ["drills"] = ValueWords.Of(settings.Drills),
         ["web"] = settings.Web?.ToString() ?? "off",
         ["remote"] = settings.Remote?.ToString() ?? "off",
+        ["nvme"] = settings.Nvme?.ToString() ?? "off",
         ["notify"] = string.Join(", ", settings.Notify.Select(Receivers.NameOf)),
         ["notify-severity"] = ValueWords.Of(settings.NotifySeverity),
         ["telemetry"] = ValueWords.Of(settings.Telemetry),

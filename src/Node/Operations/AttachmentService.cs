@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
+using Ublk.Node.Nvme;
 using Ublk.Node.Volumes;
 using static Ublk.Node.Operations.ClusterAccess;
 
@@ -44,6 +45,11 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
             await cluster.NeedLevelAsync(state, ClusterRules.VhostUserLevel, cancellationToken);
         }
 
+        if (request.Nvme is not null)
+        {
+            await cluster.NeedLevelAsync(state, ClusterRules.NvmeLevel, cancellationToken);
+        }
+
         await RefuseHopelessAsync(VolumeIn(state, volume), request, cancellationToken);
         SecureNbd? secure = null;
         if (request.TlsCert is { } certificate)
@@ -59,6 +65,7 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
                 Volume = volume, IsDevice = request.Ublk, TakesOver = request.TakesOver,
                 Nbd = secure is null ? request.Nbd : null, SecureNbd = secure, VhostUser = request.VhostUser,
                 Holder = request.Holder, IsReadOnly = request.IsReadOnly == true,
+                Nvme = NvmeOperations.OrderOf(request),
             },
             cancellationToken);
         return await cluster.ChangedVolumeAsync(volume, cancellationToken);
@@ -70,6 +77,12 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
         ClusterState state = await cluster.Metadata.ReadAsync(cancellationToken);
         VolumeRecord record = VolumeIn(state, volume);
         AttachmentRules.RequireHolder(state, record, request.Holder, taker: null);
+        if (record.Attachment?.Nvme is not null && !request.IsForced &&
+            (await cluster.ReadForAsync(volume, cancellationToken)).IsHostConnected(record))
+        {
+            throw NvmeOperations.InUse(volume);
+        }
+
         if (record.Attachment is { } attachment && !(attachment.IsTemporary && request.Holder is not null))
         {
             await cluster.DetachAsync(volume, attachment, request.IsForced, cancellationToken);

@@ -5,6 +5,7 @@ using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Hosting;
+using Ublk.Node.Nvme;
 using Ublk.Node.Volumes;
 
 namespace Ublk.Node.Operations;
@@ -297,6 +298,12 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
         // A drill's own clients do not leave for a move: their failed requests are part of its proof.
         bool isForced = DrillVolume.Is(Metadata.State.Volume(volume));
         var request = PeerAttachRequest.As(volume, from);
+        if (from.Nvme is not null)
+        {
+            await NvmeOperations.MoveAsync(this, request, to, cancellationToken);
+            return;
+        }
+
         try
         {
             await DetachAsync(volume, from, isForced, cancellationToken);

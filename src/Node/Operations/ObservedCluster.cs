@@ -1,6 +1,7 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Nvme;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
@@ -26,6 +27,7 @@ internal sealed class ObservedCluster
     private readonly NodeReports _answers;
     private readonly Dictionary<(uint Node, string Volume), AttachmentReport> _attachments = [];
     private readonly Dictionary<(uint Node, ReplicaName Replica), ReplicaStatus> _statuses = [];
+    private readonly Dictionary<(uint Node, string Volume), NvmePathReport> _paths = [];
     private readonly Dictionary<(uint Node, string Disk), int> _replicaCounts;
     private readonly Dictionary<uint, int> _attachmentCounts;
     private readonly Dictionary<uint, NodeRecord> _members;
@@ -48,6 +50,11 @@ internal sealed class ObservedCluster
             foreach (AttachmentReport attachment in report.Attachments)
             {
                 _attachments[(node, attachment.Volume)] = attachment;
+            }
+
+            foreach (NvmePathReport path in report.NvmePaths ?? [])
+            {
+                _paths[(node, path.Volume)] = path;
             }
 
             foreach (ReplicaStatus status in report.Replicas)
@@ -75,6 +82,7 @@ internal sealed class ObservedCluster
         };
         (_attachments, _statuses, _members) = (whole._attachments, whole._statuses, whole._members);
         (_replicaCounts, _attachmentCounts) = (whole._replicaCounts, whole._attachmentCounts);
+        _paths = whole._paths;
     }
 
     /// <summary>The cluster's metadata.</summary>
@@ -112,6 +120,10 @@ internal sealed class ObservedCluster
             ],
         };
     }
+
+    /// <summary>Null unless the node answers, and the volume's NVMe host is connected to it.</summary>
+    public NvmePathReport? NvmePathOf(VolumeRecord volume, uint node) =>
+        node == _lost ? null : _paths.GetValueOrDefault((node, volume.Name));
 
     /// <summary>The report on a replica from its own node; null if there is none.</summary>
     public ReplicaStatus? StatusOf(VolumeRecord volume, ReplicaRecord replica)
@@ -468,6 +480,7 @@ internal sealed class ObservedCluster
             DeviceSizeBytes = report?.DeviceSizeBytes,
             Nbd = report?.Nbd,
             VhostUser = report?.VhostUser,
+            Nvme = NvmeOperations.ViewOf(this, volume, _known.Addresses),
             Acknowledges = report?.Acknowledges, OnQuorumLoss = report?.OnQuorumLoss,
             Problem = report is null
                 ? _answers.Problems.GetValueOrDefault(attachment.Node) ??
@@ -476,6 +489,7 @@ internal sealed class ObservedCluster
             Requested = new AttachRequest
             {
                 Ublk = attachment.IsDevice, Nbd = attachment.NbdAddress, VhostUser = attachment.VhostUser,
+                Nvme = attachment.Nvme,
                 TlsCert = attachment.SecureNbd?.Certificate, TlsKey = attachment.SecureNbd?.Key,
                 TlsCa = attachment.SecureNbd?.Authority, IsReadOnly = attachment.IsReadOnly ? true : null,
             },

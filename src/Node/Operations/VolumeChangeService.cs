@@ -249,7 +249,11 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
         {
             NodeRecord to = observed.State.Node(
                 observed.ReportOf(before.Node) is null ? plan.Kept[0].Node : before.Node)!;
-            await cluster.AttachAsync(to, cluster.PeerRequestFor(volume, before, to), cancellationToken);
+            PeerAttachRequest request = cluster.PeerRequestFor(volume, before, to) with
+            {
+                Nvme = before.Nvme is { } host ? new(host) { MayBegin = true } : null,
+            };
+            await cluster.AttachAsync(to, request, cancellationToken);
         }
 
         await InForceAsync(record);

@@ -63,6 +63,7 @@ internal sealed class LocalAgent(
                 ? first.Problem : null,
             Duplicate = Guard.Met,
             HasDevices = volumes.HasDevices,
+            NvmePaths = volumes.Nvme.Report(only),
             Orphans = [.. storage.Orphans.Keys.Order(StringComparer.Ordinal)],
             OrphanBytes = storage.Orphans.Values.Sum(),
             MaxReplicas = NodeReplicas.Limit,

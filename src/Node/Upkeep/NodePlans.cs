@@ -21,7 +21,7 @@ internal static class NodePlans
         }
 
         // An attempt, also of an earlier leader, may have ended between the detach and the attach.
-        bool mayBeHalfDone = !from.IsTemporary && !goal.HasDone("move") &&
+        bool mayBeHalfDone = from is { IsTemporary: false, Nvme: null } && !goal.HasDone("move") &&
             (!goal.Memory.IsFirstRun || goal.Memory.Results.ContainsKey("move"));
         if (volume.Attachment?.Node != from.Node && !mayBeHalfDone)
         {
@@ -40,8 +40,11 @@ internal static class NodePlans
                 operations.Cluster.DetachAsync(volume.Name, temporary, isForced: true, ended));
         }
 
-        NodeRecord to = goal.State.Node(due.Step.Node ?? 0) ?? goal.Observed.NextHost(
-            volume, from, node => goal.State.Volumes.Count(one => one.Attachment?.Node == node));
+        // An NVMe host may have no path to the node that has replaced its own.
+        AttachmentRecord leaving = volume.Attachment is { Nvme: not null } exported ? exported : from;
+        NodeRecord? named = leaving.Nvme is null ? goal.State.Node(due.Step.Node ?? 0) : null;
+        NodeRecord to = named ?? goal.Observed.NextHost(
+            volume, leaving, node => goal.State.Volumes.Count(one => one.Attachment?.Node == node));
         return NeedDisk(goal, to) ?? goal.Act("move", "moving it to another node", (operations, _) =>
         {
             ClusterAccess cluster = operations.Cluster;

@@ -59,6 +59,10 @@ internal static class AttachmentRules
     public static bool IsOf(AttachmentRecord? now, NodeId node, ulong nonce, bool isRecorded) =>
         now?.Node == node.Value && (now.Nonce == nonce || !isRecorded);
 
+    /// <summary>Whether a node is to serve an attachment without a request for that.</summary>
+    public static bool IsGiven(AttachmentRecord? now, NodeId node, ulong nonce) => now?.Node == node.Value &&
+        (now is { Reason: not null } or { SharedUpTo: > 0 } || (now.Nvme is not null && now.Nonce == nonce));
+
     /// <summary>
     /// The previous daemon run that served a volume on this node. If it is known to be dead, replicas need
     /// not wait for its leases. The epochs up to its last one are used.

@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.ControlPlane.Nvme;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.State;
 using Ublk.Wire.Ids;
@@ -48,6 +49,11 @@ internal sealed class AttachmentState(
     /// <summary>Why the cluster has attached the volume here by itself; null if it has not.</summary>
     public string? Reason { get; set; }
 
+    public bool HasNvmeHost => request.Nvme is not null;
+
+    /// <summary>The namespace in which its NVMe host may go on; null until that is checked.</summary>
+    public uint? Namespace { get; set; }
+
     /// <summary>Why the volume was lost; null if it was not.</summary>
     public string? Loss
     {
@@ -75,8 +81,8 @@ internal sealed class AttachmentState(
         Known = volume.Epoch;
         Former = volume.Attachment is { } before && before.Node == host.Node.Value
             ? AttachmentRules.FormerOf(before, host.Run.ServerOf(Name), host.Lives.IsDead).Nonce : 0;
-        CommandAnswer answer =
-            await host.Metadata.ExecuteAsync(CommandOf(above: 0) with { TakesOver = takesOver });
+        CommandAnswer answer = await host.Metadata.ExecuteAsync(
+            CommandOf(above: 0) with { TakesOver = takesOver, Nvme = request.Nvme });
         AcceptEpochs(
             answer.Status == CommandStatus.Done ? answer.Epoch : throw AttachmentRules.Refusal(answer));
     }
@@ -89,6 +95,7 @@ internal sealed class AttachmentState(
         Nbd = request.Nbd,
         SecureNbd = request.SecureNbd,
         VhostUser = request.VhostUser,
+        Nvme = request.Nvme is { } order ? new NvmeOrder(order.Host) { Serves = Namespace } : null,
         IsReadOnly = request.IsReadOnly,
     };
 
@@ -209,6 +216,11 @@ internal sealed class AttachmentState(
         if (volume.Id != Id)
         {
             return $"volume {Name} was deleted, and another volume has its name now";
+        }
+
+        if (Namespace is { } served && host.Metadata.State.Volume(Name)?.Nvme?.Namespace != served)
+        {
+            return $"volume {Name} has another NVMe namespace now";
         }
 
         if (volume.Epoch < Known || volume.IsStandbyNode(host.Node.Value))

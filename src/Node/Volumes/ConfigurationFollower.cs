@@ -36,13 +36,16 @@ internal sealed class ConfigurationFollower(
             attached.Allow(degrading);
             return (attached.Stage, attached.Configuration, attached.SizeBytes);
         });
-        if (stage == PrimaryStage.Ended)
+        if (stage == PrimaryStage.Ended || attached.HasLostWrites)
         {
-            attachment.Loss = local.Loss ?? $"the replicas of volume {attachment.Name} follow another writer";
+            attachment.Loss = local.Loss ?? local.Superseded;
             return true;
         }
 
-        if (!attachment.IsRecorded)
+        // The next writer must know that this epoch's writes are the NVMe host's own.
+        bool isNewsToHost = stage == PrimaryStage.Serving && attachment.Namespace is not null &&
+            volume.Nvme?.Epoch < attached.Epoch.Value;
+        if (!attachment.IsRecorded || isNewsToHost)
         {
             await attachment.RecordAsync(attached.Epoch.Value);
         }

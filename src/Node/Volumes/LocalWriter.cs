@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
+using Ublk.ControlPlane.Nvme;
 using Ublk.Frontend.Targets;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
@@ -64,6 +65,8 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         $"volume {attachment.Name} may have lost writes that were acknowledged but not " +
         "flushed, because too many of its replicas lost power or failed";
 
+    public string Superseded => $"the replicas of volume {attachment.Name} follow another writer";
+
     private static int MaxRequests => VolumeFrontends.MaxRequests + WriterDrain.Requests;
 
     public Task SeatAsync() => _writers.RunAsync(async () =>
@@ -72,7 +75,7 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         {
             VolumeRecord volume = RecordIn(host.Metadata.State);
             bool isWriteThrough = volume.Acknowledges == Acknowledgement.Durable ||
-                host.Run.IsWriteThrough(attachment.Name);
+                host.Run.IsWriteThrough(attachment.Name) || volume.NvmeExport() is { IsWriteThrough: true };
             _seat = host.Loops.AssignLoop(VolumePlaces.IdOf(volume));
             _pool = await Loop.InvokeAsync(() => PayloadPool.ForWrites(host.WindowBytes, Loop));
             BlockLimits limits = VolumeTarget.LimitsOf(volume.BlockBytes, volume.HasChecksums, MaxRequests);
@@ -227,11 +230,15 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         ? volume
         : throw new CommandException(ExitCode.NotFound, $"volume {attachment.Name} was deleted meanwhile");
 
+    private bool HasNvmeHostWritten() =>
+        host.Metadata.State.Volume(attachment.Name) is { } volume && NvmeRules.MayHaveUnflushed(volume, host.Nonce);
+
     private ClusterVolumeOptions OptionsOf(VolumeRecord volume, IReadOnlyList<VolumePlace> places) => new()
     {
         Volume = VolumePlaces.IdOf(volume),
         Writer = new Writer(host.Node, host.Nonce),
         Former = attachment.Former,
+        HasRemoteHostWritten = attachment.HasNvmeHost ? HasNvmeHostWritten : null,
         AcknowledgesDurable =
             volume.Acknowledges == Acknowledgement.Durable || !Switch!.Limits.HasVolatileCache,
         OnQuorumLoss = volume.OnQuorumLoss == QuorumLossPolicy.Error ? QuorumLoss.Error : QuorumLoss.Suspend,

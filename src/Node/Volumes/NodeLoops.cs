@@ -86,6 +86,8 @@ internal sealed class NodeLoops
             new TlsSessionHost(tls, new Host(loops), time), options.OnRefused);
     }
 
+    public IEnumerable<Loop> All => _loops.Select(loop => loop.Loop);
+
     /// <summary>The <see cref="Loop.BusyNs"/> of each loop, in their order.</summary>
     public IEnumerable<long> BusyNs => _loops.Select(loop => loop.Loop.BusyNs);
 

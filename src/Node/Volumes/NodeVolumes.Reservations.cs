@@ -34,7 +34,12 @@ internal sealed partial class NodeVolumes
     {
         lock (_lock)
         {
-            _ = _begun.Remove(volume);
+            // The epochs of an attach that was undone must not be used again.
+            if (_begun.Remove(volume, out ServedVolume? begun) && begun is { IsRecorded: true } &&
+                Find(volume) is null)
+            {
+                _ended[volume] = (begun.Id, begun.LastEpoch);
+            }
         }
     }
 

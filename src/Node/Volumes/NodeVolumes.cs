@@ -30,6 +30,8 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     /// <summary>Whether this node can create block devices.</summary>
     public bool HasDevices => host.HasDevices;
 
+    public Nvme.NvmeVolumes Nvme => host.Nvme;
+
     /// <summary>The attachments now.</summary>
     public ServedVolume[] All
     {
@@ -81,9 +83,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
             bool isPending = false;
             foreach (VolumeRecord volume in state.Volumes)
             {
-                bool isGiven = volume.Attachment is { Reason: not null } or { SharedUpTo: > 0 } &&
-                    volume.Attachment.Node == host.Node.Value;
-                isPending |= isGiven && !TryTake(volume);
+                isPending |= AttachmentRules.IsGiven(volume.Attachment, host.Node, host.Nonce) && !TryTake(volume);
             }
 
             // A voter that catches up may show an attach without the detach that has followed it.
@@ -370,7 +370,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
             {
                 _ = _attached.Remove(attachment.Name);
                 _ended[attachment.Name] = (attachment.Id, attachment.LastEpoch);
-                if (attachment.Loss is { } why)
+                if (attachment is { Loss: { } why, HasNvmeHost: false })
                 {
                     _lost[attachment.Id] = why;
                 }

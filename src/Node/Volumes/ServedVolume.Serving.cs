@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
+using Ublk.Uring;
 
 namespace Ublk.Node.Volumes;
 
@@ -12,6 +13,7 @@ internal sealed partial class ServedVolume
     private static readonly TimeSpan s_restPause = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_attemptPause = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan s_askLimit = TimeSpan.FromMilliseconds(300);
+    private static readonly TimeSpan s_releasePause = TimeSpan.FromMilliseconds(150);
 
     private async Task ServeAsync(CancellationToken cancellationToken)
     {
@@ -36,11 +38,31 @@ internal sealed partial class ServedVolume
                 $"see 'qublk volume explain {Name}'");
         }
 
+        if (!await IsReadyAsync(_local.Target!))
+        {
+            _following = ResumeServingAsync();
+            return;
+        }
+
         await StartFrontendsAsync(_local.Target!);
         _attachment.Tell(
             "attached", $"volume {Name} is attached in epoch {_local.Target!.Epoch}{_frontends.Describe()}");
         _following = FollowAsync();
     }
+
+    // This attach is never undone, because that would take the volume from its NVMe host.
+    private async Task InheritHostAsync()
+    {
+        // The read tells the former writer at once. If that releases the volume first, no lease must expire.
+        _ = await AskAsync();
+        await Task.Delay(s_releasePause, _host.Time);
+        _following = ResumeServingAsync();
+        _ = await Polling.AskAsync(
+            () => Task.FromResult(IsServed || _following.IsCompleted), isOver => !isOver, s_serveLimit, _host.Time);
+    }
+
+    private async Task<bool> IsReadyAsync(ClusterVolumeTarget writer) =>
+        writer.Served.IsCompleted && (_nvme is null || await _nvme.TryAdmitHostAsync(writer));
 
     private async Task JoinAsync()
     {
@@ -94,9 +116,9 @@ internal sealed partial class ServedVolume
             }
 
             ClusterVolumeTarget volume = _local.Target!;
-            while (!volume.Served.IsCompleted)
+            while (!await IsReadyAsync(volume))
             {
-                if (_attachment.LossIn(_host.Metadata.State) is { } why)
+                if ((_local.Loss ?? _attachment.LossIn(_host.Metadata.State)) is { } why)
                 {
                     await EndLostAsync(why);
                     return;
@@ -322,10 +344,21 @@ internal sealed partial class ServedVolume
 
     private async Task EndLostAsync(string why)
     {
-        _attachment.Tell("lost", $"{why}; its device here fails every request, and is removed");
+        bool fences = _nvme is { MustFence: true };
+        (string kind, string effect) = (_nvme, fences) switch
+        {
+            (null, _) => ("lost", "its device here fails every request, and is removed"),
+            (_, true) => ("host-fenced", "its NVMe host gets errors until it disconnects and connects again"),
+            _ => ("detached", "its writer on this node has ended"),
+        };
+        _attachment.Tell(kind, $"{why}; {effect}");
         _attachment.Loss ??= why;
         await EndAsync(isForced: true);
         await _frontends.DropAsync();
         await _host.Hook.StopAsync(Name);
+        if (_nvme is not null)
+        {
+            await _nvme.RestartAsync(fences);
+        }
     }
 }

@@ -1,6 +1,8 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.ControlPlane.Nvme;
+using Ublk.Node.Nvme;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Snapshots;
@@ -21,6 +23,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
     private readonly PeerAttachRequest _request;
     private readonly CancellationTokenSource _ending = new();
     private readonly VolumeFrontends _frontends;
+    private readonly NvmeFrontend? _nvme;
     private readonly AttachmentState _attachment;
     private readonly LocalWriter _local;
     private readonly ConfigurationFollower _follower;
@@ -34,9 +37,10 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
     private ServedVolume(VolumeServices host, PeerAttachRequest peerRequest, string id)
     {
         (_host, _request) = (host, peerRequest);
-        _frontends = new VolumeFrontends(host, peerRequest);
         _attachment = new AttachmentState(host, peerRequest, id, _ending.Token);
         _local = new LocalWriter(host, _attachment);
+        _nvme = _attachment.HasNvmeHost ? new NvmeFrontend(host, _attachment, _local) : null;
+        _frontends = new VolumeFrontends(host, peerRequest, _nvme);
         _follower = new ConfigurationFollower(host, _attachment, _local, _frontends);
         _handover = new VolumeHandover(host, _attachment, _local);
         Scrubber = new VolumeScrubber(host, _attachment, _local);
@@ -48,6 +52,11 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
     public string Id => _attachment.Id;
 
     public VolumeScrubber Scrubber { get; }
+
+    /// <inheritdoc cref="AttachmentState.IsRecorded"/>
+    public bool IsRecorded => _attachment.IsRecorded;
+
+    public bool HasNvmeHost => _nvme is not null;
 
     /// <inheritdoc cref="LocalWriter.Loss"/>
     public string? Loss => _local.Loss;
@@ -104,6 +113,12 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
         served._frontends.Check();
         onBegun(served);
         await served._attachment.TakeAsync(volume, peerRequest.TakesOver);
+        if (NvmeRules.Continues(volume, peerRequest.Nvme, peerRequest.IsReadOnly))
+        {
+            await served.InheritHostAsync();
+            return served;
+        }
+
         try
         {
             await served.ServeAsync(cancellationToken);
@@ -179,7 +194,12 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
             : NotBegun();
         return report with
         {
-            Stage = _attachment.Loss is null ? report.Stage : PrimaryStage.Ended,
+            Stage = report.Stage switch
+            {
+                _ when _attachment.Loss is not null => PrimaryStage.Ended,
+                PrimaryStage.Serving when HasNvmeHost && !IsServed => PrimaryStage.Starting,
+                var stage => stage,
+            },
             Problem = _attachment.Loss ?? report.Problem,
             Device = _frontends.Device,
             DeviceSizeBytes = _frontends.StuckDeviceBytes,

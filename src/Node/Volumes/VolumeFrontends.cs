@@ -2,9 +2,11 @@ using Microsoft.Extensions.Logging;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.ControlPlane.Nvme;
 using Ublk.Frontend.Nbd;
 using Ublk.Frontend.Ublk;
 using Ublk.Frontend.VhostUser;
+using Ublk.Node.Nvme;
 using Ublk.Node.Volumes.Devices;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
@@ -12,9 +14,10 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Node.Volumes;
 
 /// <summary>
-/// The frontends of an attached volume: a block device, an NBD export, both, a guest's socket, or none.
+/// The frontends of an attached volume: a block device, an NBD export, both, a guest's socket, an NVMe host's
+/// subsystem, or none.
 /// </summary>
-internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest request)
+internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest request, NvmeFrontend? nvme = null)
 {
     /// <summary>All exports of a loop share it. Group 1 is for the sessions with other nodes.</summary>
     public const ushort NbdBufferGroup = 2;
@@ -54,12 +57,17 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
     /// <summary>Whether another order asks for the same frontends.</summary>
     public bool AreAs(PeerAttachRequest other) => other.IsDevice == request.IsDevice &&
         other.IsReadOnly == request.IsReadOnly && VhostUserPathOf(other) == VhostUserPathOf(request) &&
-        NbdTextOf(other) == NbdTextOf(request) && TlsOf(other) == TlsOf(request);
+        NbdTextOf(other) == NbdTextOf(request) && TlsOf(other) == TlsOf(request) && IsNvmeAs(other);
 
     /// <summary>Checks that the frontends can be started, without changing anything.</summary>
     /// <exception cref="CommandException">A frontend cannot be started.</exception>
     public void Check()
     {
+        if (nvme is not null && !host.Nvme.IsOn)
+        {
+            throw NvmeOperations.IsOff(host.Metadata.State.Node(host.Node.Value)?.Name);
+        }
+
         _ = Address();
         if (VhostUserPathOf(request) is { } path)
         {
@@ -105,6 +113,11 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
                 path, host.Run.GuestOf(request.Volume), loop, export, host.Time);
         }
 
+        if (nvme is not null)
+        {
+            await nvme.StartAsync();
+        }
+
         _nbd?.Open();
     });
 
@@ -148,6 +161,11 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
             throw new CommandException(ExitCode.Busy,
                 $"the guest of volume {request.Volume} has gone, but its last requests have not ended",
                 $"see 'qublk volume explain {request.Volume}', or use --force");
+        }
+
+        if (nvme is not null)
+        {
+            await nvme.StopAsync(isForced);
         }
 
         if (request.VhostUser is not null)
@@ -204,6 +222,11 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
             await nbd.BeginStopAsync();
         }
 
+        if (nvme is not null)
+        {
+            await nvme.BeginStopAsync(isForced: true);
+        }
+
         if (_guest is { } guest)
         {
             await guest.Server.BeginLeaveAsync();
@@ -216,6 +239,11 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
         if (_device is { } device)
         {
             await device.LeaveAsync();
+        }
+
+        if (nvme is not null)
+        {
+            await nvme.StopAsync(isForced: true);
         }
 
         (_device, Device) = (null, null);
@@ -236,10 +264,15 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
 
     /// <summary>The paths and the NBD URI, for messages.</summary>
     public string Describe() => ((Device ?? VhostUser) is { } device ? $", at {device}" : "") +
-        (NbdUri is { } uri ? $", at {uri}" : "");
+        (NbdUri is { } uri ? $", at {uri}" : "") +
+        (request.Nvme is { } order ? $", for NVMe host {order.Host}" : "");
 
     private static ExportTlsFiles? TlsOf(PeerAttachRequest wanted) =>
         wanted.SecureNbd is { } tls ? new ExportTlsFiles(tls.Certificate, tls.Key, tls.Authority) : null;
+
+    private bool IsNvmeAs(PeerAttachRequest other) => nvme is null ? other.Nvme is null
+        : host.Metadata.State.Volume(request.Volume) is { } volume &&
+            NvmeRules.Continues(volume, other.Nvme, other.IsReadOnly);
 
     private string? NbdTextOf(PeerAttachRequest wanted) => (wanted.SecureNbd?.Address ?? wanted.Nbd) switch
     {

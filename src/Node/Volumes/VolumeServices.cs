@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Ublk;
+using Ublk.Node.Nvme;
 using Ublk.Replication.Runtime;
 using Ublk.Wire.Ids;
 
@@ -29,6 +30,8 @@ internal sealed record VolumeServices
     public required NodeLoops Loops { get; init; }
 
     public required NodeReplicas Replicas { get; init; }
+
+    public required NvmeVolumes Nvme { get; init; }
 
     /// <summary>The ublk driver; null if the kernel has none.</summary>
     public required IUblkDriver? Driver { get; init; }

@@ -53,6 +53,9 @@ public sealed record PrimaryOptions
     /// </summary>
     public ulong Origin { get; init; }
 
+    /// <summary>The attempt fails, and changes no data, if it may lose writes up to this one.</summary>
+    internal Store.HistoryPoint MustKeep { get; init; }
+
     /// <summary>The voting replicas.</summary>
     public required VolumeConfiguration Configuration { get; init; }
 

@@ -313,6 +313,12 @@ internal sealed partial class Promotion : IReplicaAnswers
         bool isMuch = _plan.Uncertain.Count > _options.RegionsBeforeServing;
         Led = isMuch ? LedStart.TryPlan(_plan, _claims, History!, _targets, LeadersAfterOutage()) : null;
         Kept = KeptWrites.Of(_options, _claims, uncertain, _plan, Led?.Outage ?? default);
+        if (!Kept.Includes(_options.MustKeep))
+        {
+            Fail();
+            return;
+        }
+
         Copies.Begin();
         EndWhenCopied();
     }

@@ -34,6 +34,13 @@ public sealed record ClusterVolumeOptions
     public QuorumLoss OnQuorumLoss { get; init; }
 
     /// <summary>
+    /// For a host that outlives this node: whether former writers may have acknowledged writes to it that are
+    /// not flushed. Such a host must be fenced before a recovery loses any, because the next writer could not
+    /// tell. So this one stops first, with <see cref="VolumeTarget.HasLostWrites"/>. Called on the loop.
+    /// </summary>
+    public Func<bool>? HasRemoteHostWritten { get; init; }
+
+    /// <summary>
     /// The newest configuration in the cluster metadata; its voting replicas are indexes into
     /// <see cref="Places"/>.
     /// </summary>

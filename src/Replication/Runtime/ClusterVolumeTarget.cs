@@ -66,6 +66,7 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
 
         var volume = new ClusterVolumeTarget(options, local, loop, pool, time);
         volume.Start(local?.Replica, options.Tick, options.StopLimit, options.Backlog);
+        volume.Writer.HasRemoteHostWritten = options.HasRemoteHostWritten;
         for (int place = 0; place < volume.Links.Length; place++)
         {
             (volume.Links[place] as PeerLink)?.Start(place, volume.Writer);

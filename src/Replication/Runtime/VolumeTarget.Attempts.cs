@@ -180,7 +180,7 @@ public abstract partial class VolumeTarget
             Writer.OnTick();
         }
 
-        if (Now >= _nextAttemptAt && !IsStopping)
+        if (Now >= _nextAttemptAt && !IsStopping && !HasLostWrites)
         {
             _nextAttemptAt = long.MaxValue;
             Writer.CloseAll(CloseReason.Done, "the writer tries again in a new epoch");

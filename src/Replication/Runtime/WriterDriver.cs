@@ -29,6 +29,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     private VolumePrimary? _primary;
     private Epoch _served;
     private HistoryPoint? _unflushed;
+    private HistoryPoint _mustKeep;
     private bool _keepsWrites = true;
     private bool _hasStageChanged;
     private bool _isFreed;
@@ -59,6 +60,9 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
 
     /// <summary>What the window grows from; null if it never does.</summary>
     public BacklogBudget? Budget { get; init; }
+
+    /// <inheritdoc cref="ClusterVolumeOptions.HasRemoteHostWritten"/>
+    public Func<bool>? HasRemoteHostWritten { get; set; }
 
     /// <summary>The state machine of the current attempt.</summary>
     public VolumePrimary Primary => _primary!;
@@ -111,9 +115,14 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
             _keepsWrites &= _primary.Kept.Includes(_unflushed);
         }
 
+        if (HasRemoteHostWritten is { } hasWritten)
+        {
+            _mustKeep = _unflushed ?? (hasWritten() ? KeptWrites.All.Through : default);
+        }
+
         TakeLeft();
         ReturnMemory();
-        _primary = new VolumePrimary(options, this);
+        _primary = new VolumePrimary(options with { MustKeep = _mustKeep }, this);
     }
 
     /// <summary>Fails the requests that wait for the next attempt, except reads.</summary>
@@ -300,6 +309,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
             GoOn();
         }
 
+        HasLostWrites |= !Primary.Kept.Includes(_mustKeep);
         _home.OnStage(Primary.Stage);
         return true;
     }

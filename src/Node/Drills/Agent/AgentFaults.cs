@@ -11,7 +11,7 @@ internal static class AgentFaults
     {
         { Harm: Harm.Rot } => new RotFault(local.Image ??
             throw new CommandException(ExitCode.NotFound, "this node has no image of the drill volume")),
-        { Harm: Harm.Kill } => new KillFault(local.Daemon, run, local.DeadlineNs),
+        { Kills: true } => new KillFault(local.Daemon, run, local.DeadlineNs),
         { Harm: Harm.Freeze } => new FreezeFault(local.Daemon),
         { DropsPackets: true } => Packets(scenario, local),
         { Harm: Harm.NodeDiskFull } => new FullDiskFault(local.Data, local.DeadlineNs),

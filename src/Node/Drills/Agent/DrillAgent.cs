@@ -1,6 +1,8 @@
+using System.Net;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Frontend.Nvme;
 using Ublk.Node.Drills.Faults;
 using Ublk.Node.Drills.History;
 using Ublk.Node.Hosting;
@@ -104,6 +106,7 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
         DrillMount? mount = request.Roles.IsMounted && request.Roles.Host == local.Node
             ? await DrillMount.CreateAsync(volumes.LinkOf(DrillVolume.Name), run)
             : null;
+        NvmeClient? nvme = request.Roles.NvmeClient == local.Node ? NvmeClientOf(request) : null;
 
         // Only while the coordinator is heard does the name surely mean this drill's volume.
         Task<ILoadPort?> OpenAsync(CancellationToken limit)
@@ -111,6 +114,11 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
             if (mount is not null)
             {
                 return Task.FromResult<ILoadPort?>(new FilePort(mount.FilePath));
+            }
+
+            if (nvme is not null)
+            {
+                return Task.FromResult<ILoadPort?>(new NvmeHostPort(nvme));
             }
 
             if (SilentNs > TrustedNs)
@@ -123,9 +131,16 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
 
         var options = new LoadOptions(local.Name, local.Node, request.Request.Rate, OpenAsync);
         Volatile.Write(ref _heardNs, BootClock.NowNs);
-        _work = new Work(request.Drill, new DrillLoad(options, time), mount);
+        _work = new Work(request.Drill, new DrillLoad(options, time), mount, nvme);
         _ = CloseIfAbandonedAsync(_work);
     }
+
+    private NvmeClient NvmeClientOf(PeerDrillRequest request) => new(
+        [
+            .. LocalOf(request).NvmeAddresses!
+                .Select(text => HostPort.TryParse(text, out EndPoint? node) ? node : null).OfType<EndPoint>(),
+        ],
+        NvmeProtocol.NameOf(Guid.Parse(request.VolumeId)), request.NvmeHost, time);
 
     private async Task ArmAsync(PeerDrillRequest request)
     {
@@ -222,8 +237,13 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
             await work.Load.StopAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
+        if (work?.Nvme is { } nvme)
+        {
+            await nvme.DisposeAsync();
+        }
+
         await DrillMount.RemoveAsync(run);
     }
 
-    private sealed record Work(string Drill, DrillLoad Load, DrillMount? Mount);
+    private sealed record Work(string Drill, DrillLoad Load, DrillMount? Mount, NvmeClient? Nvme);
 }

@@ -50,6 +50,20 @@ internal sealed class NbdPort(NbdClient client) : ILoadPort
     public void Dispose() => client.Dispose();
 }
 
+/// <summary>The drill volume's NVMe host, which all clients share.</summary>
+internal sealed class NvmeHostPort(NvmeClient client) : ILoadPort
+{
+    public bool IsLost => false;
+
+    public async Task<string?> RunAsync(RequestKind kind, long offset, byte[] block, bool isFlushed) =>
+        await client.TransferAsync(kind == RequestKind.Write, offset, block, isFlushed) is not 0 and int status
+            ? $"NVMe status {status:x}" : null;
+
+    public void Dispose()
+    {
+    }
+}
+
 /// <summary>A file in a filesystem on the drill volume, past the page cache.</summary>
 internal sealed class FilePort(string path) : ILoadPort
 {

@@ -61,6 +61,11 @@ internal static class ClusterSamples
                 MetricCatalog.ScheduledSnapshotTime, [volume], scheduled.NewestAt?.ToUnixTimeSeconds() ?? 0);
         }
 
+        foreach (NvmePathView path in facts.View.Attachment?.Nvme?.Paths ?? [])
+        {
+            yield return new(MetricCatalog.NvmePath, [volume, path.Node, ValueWords.Of(path.State)], 1);
+        }
+
         foreach (ReplicaView replica in facts.View.Replicas)
         {
             string[] labels = [volume, $"{replica.Id}", replica.Node];

@@ -91,6 +91,10 @@ internal static class MetricCatalog
         "qublk_volume_finding", Gauge, "1 for each current finding of 'volume explain'.",
         "volume", "code", "severity");
 
+    public static Metric NvmePath { get; } = new(
+        "qublk_nvme_path", Gauge, "1 for the state of the path from a volume's NVMe host to a node.",
+        "volume", "node", "state");
+
     public static Metric SpareReplicas { get; } = new(
         "qublk_volume_spare_replicas", Gauge,
         "How many more replicas may be lost; negative if too many are.", "volume");
@@ -167,6 +171,7 @@ internal static class MetricCatalog
     public static IReadOnlyList<Metric> OfCluster { get; } =
     [
         Finding, SpareReplicas, Stage, MissingBytes, NodeReachable, BackupSuccess, ExcludedReplicas, Witness,
+        NvmePath,
         VolumeInfo, VolumeLabel, WantedReplicas, Limit, Snapshots, SnapshotBytes, SnapshotTime, StandbyAge,
         ScheduledSnapshotTime,
     ];

@@ -141,6 +141,8 @@ function details(volume, findings) {
   const { attachment, replicas, snapshots, lastBackup, standby } = volume;
   const facts = [
     ['Device', attachment?.device], ['NBD', attachment?.nbd], ['vhost-user', attachment?.vhostUser],
+    ['NVMe host', attachment?.nvme?.host],
+    ['NVMe paths', attachment?.nvme?.paths.map(path => `${path.node} ${path.state}`).join(', ')],
     ['Access', attachment?.requested?.isReadOnly && 'read-only'],
     ['Write quorum', `${volume.writeQuorum} of ${replicas.filter(replica => replica.decides).length}`],
     ['Acknowledgement', inForce(volume, 'acknowledges')], ['On quorum loss', inForce(volume, 'onQuorumLoss')],

@@ -1,0 +1,89 @@
+using System.CommandLine;
+using Ublk.Backups.Age;
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.ControlPlane.Nvme;
+
+namespace Ublk.Cli.Volume;
+
+/// <summary>The options that name an NVMe host, and what commands print about one.</summary>
+internal sealed class NvmeOptions
+{
+    public Option<string?> Host { get; } = new("--nvme")
+    {
+        Description = "Serve one host by NVMe/TCP, with a path to each node. The host has its NQN in " +
+            "/etc/nvme/hostnqn",
+        HelpName = "HOSTNQN",
+    };
+
+    public Option<string?> Secret { get; } = new("--nvme-secret")
+    {
+        Description = "The secret that the host must prove, from 'nvme gen-dhchap-key' (default: the one " +
+            "that it last had for this volume)",
+        HelpName = "FILE|none",
+    };
+
+    /// <summary>The value for <see cref="AttachRequest.NvmeSecret"/>.</summary>
+    /// <exception cref="CommandException">The file cannot be read, or holds no secret.</exception>
+    public static string? ReadSecret(string? path)
+    {
+        if (path is null or "none")
+        {
+            return path is null ? null : "";
+        }
+
+        if (path.StartsWith($"{NvmeSecret.Prefix}:", StringComparison.Ordinal))
+        {
+            throw new CommandException(ExitCode.Usage, "name a file that holds the secret, not the secret");
+        }
+
+        try
+        {
+            return SecretFile.ReadLines(path) is [(_, var line)] && NvmeSecret.KeyOf(line, "") is not null
+                ? line : throw new CommandException(ExitCode.Usage, $"{path} must hold {NvmeSecret.Expected}");
+        }
+        catch (IOException unreadable)
+        {
+            throw new CommandException(ExitCode.Usage, unreadable.Message);
+        }
+    }
+
+    /// <summary>Tells the operator of a new export what to do next.</summary>
+    public static void Advise(VolumeView volume, Output output)
+    {
+        if (volume.Attachment?.Nvme is { } export && !export.Paths.Any(path => path.IsConnected()))
+        {
+            output.Say($"On the host, this command makes {export.Device}:");
+            output.Say($"  {export.Connect}");
+        }
+    }
+
+    public static void Warn(VolumeView volume, Output output)
+    {
+        if (volume.Attachment?.Nvme is { SecretFingerprint: null })
+        {
+            output.Remark($"qublk: volume {volume.Name} has no NVMe secret, so anybody who reaches a node " +
+                "and knows the host's NQN can use it; to prevent that, attach it with --nvme-secret");
+        }
+
+        if (volume is { Attachment.Nvme: not null, Failover: FailoverPolicy.Manual })
+        {
+            output.Remark("qublk: if its node dies, the host waits for an operator; to change that: " +
+                $"qublk volume set {volume.Name} --failover auto");
+        }
+    }
+
+    public static void Show(NvmeView export, Output output)
+    {
+        output.Row("nvme host", $"{export.Host}, {(export.SecretFingerprint is null ? "without" : "with")} a secret");
+        output.Row("nvme device", export.Device);
+        foreach (NvmePathView path in export.Paths)
+        {
+            output.Row("nvme path", $"{path.Node} at {path.Address}: {ValueWords.Of(path.State)}");
+        }
+
+        output.Row("connect", export.Connect ?? "no node serves NVMe/TCP");
+        output.Row("disconnect", $"nvme disconnect -n {export.Subsystem}");
+    }
+}

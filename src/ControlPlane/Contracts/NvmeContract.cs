@@ -1,0 +1,61 @@
+namespace Ublk.ControlPlane.Contracts;
+
+/// <summary>The state of an NVMe host's path to one node.</summary>
+/// <remarks>openapi.json explains each word.</remarks>
+internal enum NvmePathState
+{
+    /// <summary>The node does not answer.</summary>
+    Unknown,
+
+    /// <summary>The host is not connected to the node.</summary>
+    Unconnected,
+
+    /// <summary>The host is connected, and could use the path after a failover.</summary>
+    Inaccessible,
+
+    /// <summary>The node serves the host's requests.</summary>
+    Optimized,
+
+    /// <summary>The host's writes fail, because it must not go on with what it has cached.</summary>
+    Fenced,
+}
+
+/// <summary>An NVMe host's path to one node.</summary>
+/// <param name="Node">Name of the node.</param>
+/// <param name="Address">Where the node serves NVMe/TCP: HOST:PORT.</param>
+/// <param name="State">Its state.</param>
+/// <param name="KeepAliveMs">The host's keep-alive timeout, 0 for none; null if it is not connected.</param>
+internal sealed record NvmePathView(string Node, string Address, NvmePathState State, long? KeepAliveMs = null)
+{
+    /// <summary>Whether the host is known to be connected.</summary>
+    public bool IsConnected() => State > NvmePathState.Unconnected;
+}
+
+/// <summary>A volume's export over NVMe/TCP.</summary>
+internal sealed record NvmeView
+{
+    /// <summary>The keep-alive timeout that the connect command sets.</summary>
+    public const int KeepAliveSeconds = 2;
+
+    /// <summary>The NQN of the one host that may connect.</summary>
+    public required string Host { get; init; }
+
+    /// <summary>The volume's NQN.</summary>
+    public required string Subsystem { get; init; }
+
+    /// <summary>The path of the volume's device on the host.</summary>
+    public required string Device { get; init; }
+
+    /// <summary>The command that connects the host; null if no node serves NVMe/TCP.</summary>
+    public string? Connect { get; init; }
+
+    /// <summary>Identifies the secret that the host must prove; null for none.</summary>
+    public string? SecretFingerprint { get; init; }
+
+    /// <summary>One path for each node that serves NVMe/TCP.</summary>
+    public required IReadOnlyList<NvmePathView> Paths { get; init; }
+}
+
+/// <summary>A host that is connected to the reporting node.</summary>
+/// <param name="Volume">Name of its volume.</param>
+internal sealed record NvmePathReport(string Volume, NvmePathState State, long KeepAliveMs);

@@ -1,0 +1,33 @@
+namespace Ublk.ControlPlane.Explain;
+
+/// <content>The findings about a volume's NVMe host.</content>
+internal static partial class FindingCode
+{
+    /// <summary>
+    /// The NVMe host's writes fail, because the volume has lost some of them, or has had another writer.
+    /// </summary>
+    /// <remarks>On the host, unmount the volume, disconnect it, connect again and check its data.</remarks>
+    public const string NvmeHostFenced = "nvme-host-fenced";
+
+    /// <summary>The NVMe host is connected, but not to the node that serves the volume.</summary>
+    /// <remarks>
+    /// Repair that link, or move the volume. With automatic failover, the cluster moves it after 15 s.
+    /// </remarks>
+    public const string NvmeWriterUnreached = "nvme-writer-unreached";
+
+    /// <summary>The NVMe host lacks a path to a node, or only one node serves NVMe/TCP.</summary>
+    /// <remarks>
+    /// Set <c>nvme</c> on each node, and repeat the command that <c>qublk volume show VOLUME</c> prints.
+    /// </remarks>
+    public const string NvmePathMissing = "nvme-path-missing";
+
+    /// <summary>The NVMe host would need more than 7 s to leave a silent node.</summary>
+    /// <remarks>
+    /// Disconnect it, and connect it with the command that <c>qublk volume show VOLUME</c> prints.
+    /// </remarks>
+    public const string NvmeSlowKeepAlive = "nvme-slow-keep-alive";
+
+    /// <summary>The volume's NVMe host is connected to no node that answers.</summary>
+    /// <remarks>On the host, run the command that <c>qublk volume show VOLUME</c> prints.</remarks>
+    public const string NvmeUnconnected = "nvme-unconnected";
+}

@@ -1,0 +1,28 @@
+using System.Net;
+using Ublk.ControlPlane.Metadata;
+
+namespace Ublk.ControlPlane.Nvme;
+
+/// <summary>Where hosts reach a node by NVMe/TCP.</summary>
+/// <param name="Host">An IP address without brackets, or a name.</param>
+internal sealed record NvmePort(NodeRecord Node, string Host, int Port)
+{
+    public const int Default = 4420;
+
+    public string Address => Host.Contains(':') ? $"[{Host}]:{Port}" : $"{Host}:{Port}";
+
+    /// <summary>Those of all nodes that had the setting when they last started.</summary>
+    public static IEnumerable<NvmePort> All(ClusterState state, AddressBook? addresses)
+    {
+        foreach (NodeRecord node in state.Nodes.Where(node => node is { IsMember: true, IsWitness: false }))
+        {
+            if (addresses?.Of(node) is { Nvme: { } text, Address: var own } &&
+                IPEndPoint.TryParse(text, out IPEndPoint? at))
+            {
+                bool isEverywhere = at.Address.Equals(IPAddress.Any) || at.Address.Equals(IPAddress.IPv6Any);
+                yield return new(
+                    node, isEverywhere ? own[..own.LastIndexOf(':')].Trim('[', ']') : $"{at.Address}", at.Port);
+            }
+        }
+    }
+}

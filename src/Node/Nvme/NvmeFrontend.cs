@@ -1,0 +1,144 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Metadata;
+using Ublk.ControlPlane.Nvme;
+using Ublk.Frontend.Nvme;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Primary;
+using Ublk.Replication.Runtime;
+using Ublk.Wire.Ids;
+
+namespace Ublk.Node.Nvme;
+
+/// <summary>Lends an attachment's writer to its NVMe host, or fences a host that must not go on.</summary>
+internal sealed class NvmeFrontend(VolumeServices host, AttachmentState attachment, LocalWriter local)
+{
+    private static readonly TimeSpan s_retryPause = TimeSpan.FromMilliseconds(200);
+
+    private VolumeRecord? _checked;
+    private NvmeVolume? _volume;
+    private Task? _closed;
+    private bool _isOutdated;
+
+    /// <summary>Whether the attachment has ended because the host's cache may not match the volume.</summary>
+    public bool MustFence => _isOutdated || local.Target is { HasLostWrites: true };
+
+    /// <summary>
+    /// Checks that no other writer has passed the host, and records that this one's writes are the host's. A
+    /// restarted daemon needs no leader for that, while it has epochs left.
+    /// </summary>
+    /// <returns>False if it must be repeated, unless the attachment is lost.</returns>
+    public async Task<bool> TryAdmitHostAsync(ClusterVolumeTarget writer)
+    {
+        try
+        {
+            if (!IsRecorded(writer))
+            {
+                await RecordAsync(writer, await host.Metadata.ReadAsync(attachment.Ending));
+            }
+        }
+        catch (Exception failure) when (failure is MetadataException or InvalidOperationException)
+        {
+            VolumeLog.Warned(host.Log, attachment.Name, failure.Message);
+        }
+
+        if (local.Loss is null && IsRecorded(writer))
+        {
+            attachment.Namespace ??= _checked!.Nvme!.Namespace;
+            return true;
+        }
+
+        await Task.Delay(s_retryPause, host.Time, attachment.Ending);
+        return false;
+    }
+
+    public Task StartAsync()
+    {
+        NvmeVolume volume = _volume = host.Nvme.Hold(_checked!);
+        var writer = new NvmeWriter(local.Limiter!, local.Pool!, attachment.Namespace!.Value, CanAnswer);
+        return volume.Loop.InvokeAsync(() => volume.Subsystem.Open(writer, volume.Loop.NowNs));
+    }
+
+    /// <summary>Disconnects the host, which repeats its open requests at the next writer.</summary>
+    /// <exception cref="CommandException">It is not forced, and the volume is in use.</exception>
+    public async Task BeginStopAsync(bool isForced)
+    {
+        if (_volume is { } volume)
+        {
+            _closed ??= await volume.Loop.InvokeAsync(() => isForced || !volume.Subsystem.IsInUse
+                ? volume.Subsystem.CloseAsync() : throw NvmeOperations.InUse(attachment.Name));
+        }
+    }
+
+    /// <summary>Also waits until the writer has completed the host's requests.</summary>
+    public async Task StopAsync(bool isForced)
+    {
+        await BeginStopAsync(isForced);
+        if (Interlocked.Exchange(ref _volume, null) is { } volume)
+        {
+            await _closed!;
+            host.Nvme.Release(volume);
+        }
+    }
+
+    /// <inheritdoc cref="NvmeRules.Restart"/>
+    public async Task RestartAsync(bool fences)
+    {
+        while (true)
+        {
+            try
+            {
+                ClusterState state = await host.Metadata.ReadAsync(attachment.Ending);
+                AttachVolume? restart = NvmeRules.Restart(
+                    state.VolumeWithId(attachment.Id), host.Node.Value, host.Nonce, attachment.Epochs.Last,
+                    fences);
+                if (restart is null || (await attachment.ProposeAsync(restart)).Status != CommandStatus.Conflict)
+                {
+                    return;
+                }
+            }
+            catch (MetadataException)
+            {
+                await Task.Delay(s_retryPause, host.Time, attachment.Ending);
+            }
+        }
+    }
+
+    private bool IsRecorded(ClusterVolumeTarget writer)
+    {
+        _checked = host.Metadata.State.VolumeWithId(attachment.Id);
+        return _checked?.NvmeExport()?.Epoch >= writer.Epoch.Value;
+    }
+
+    private async Task RecordAsync(ClusterVolumeTarget writer, ClusterState state)
+    {
+        attachment.Loss ??= attachment.LossIn(state);
+        if (attachment.Loss is not null || state.VolumeWithId(attachment.Id)?.NvmeExport() is not { } export)
+        {
+            attachment.Loss ??= AttachmentRules.LossOf(attachment.Name, state);
+            return;
+        }
+
+        // Between two attempts the writer has no claims to judge by.
+        (PrimaryStage stage, _isOutdated) = await local.Loop.InvokeAsync(() => (writer.Stage,
+            writer.Stage == PrimaryStage.Serving && export.Epoch > 0 &&
+            writer.WasWrittenSince(new Epoch(export.Epoch))));
+        if (_isOutdated)
+        {
+            attachment.Loss = $"volume {attachment.Name} has had another writer since its NVMe host used it";
+        }
+        else if (stage == PrimaryStage.Ended)
+        {
+            attachment.Loss = local.Loss ?? local.Superseded;
+        }
+        else if (stage == PrimaryStage.Serving)
+        {
+            attachment.Namespace = export.Namespace;
+            await attachment.RecordAsync(writer.Epoch.Value);
+        }
+    }
+
+    // A volume that is to fail its writes without a quorum answers them.
+    private bool CanAnswer() => local.Target is { HasLostWrites: false } writer &&
+        (writer is { Stage: PrimaryStage.Serving, HasLease: true } ||
+            (local.OnQuorumLoss == QuorumLossPolicy.Error && writer.Stage != PrimaryStage.Ended));
+}
