@@ -17,6 +17,7 @@ internal static class Program
         ["stream"] = new(() => new StreamTarget()),
         ["metadata"] = new(() => new MetadataTarget()),
         ["nbd"] = new(() => new NbdTarget()),
+        ["nvme"] = new(() => new NvmeTarget()),
         ["vhost-user"] = new(() => new VhostUserTarget()),
     };
 

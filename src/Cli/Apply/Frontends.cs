@@ -1,7 +1,7 @@
 using System.Net;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 
 namespace Ublk.Cli.Apply;
 

@@ -38,7 +38,8 @@ internal sealed class NodeFacts(SupportContents contents, AdminClient daemon, st
             Cluster = view.State.Cluster, Revision = view.State.Revision, Level = view.State.Level,
             OvercommitSet = view.State.OvercommitSet,
             Volumes = [.. view.State.Volumes.Select(volume =>
-                volume.Nvme is { Key: not null } nvme ? volume with { Nvme = nvme with { Key = "" } } : volume)],
+                volume.Nvme is { Key: not null } nvme
+                    ? volume with { Nvme = nvme with { Key = "" } } : volume)],
             Nodes = [.. view.State.Nodes.Select(node => node with { Keys = [] })],
             RecordedJobs = view.State.RecordedJobs,
         },

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 using Ublk.ControlPlane.Identity;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 
 namespace Ublk.Cli.Support;
 

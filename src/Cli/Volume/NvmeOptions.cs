@@ -3,7 +3,7 @@ using Ublk.Backups.Age;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 
 namespace Ublk.Cli.Volume;
 
@@ -41,7 +41,8 @@ internal sealed class NvmeOptions
         try
         {
             return SecretFile.ReadLines(path) is [(_, var line)] && NvmeSecret.KeyOf(line, "") is not null
-                ? line : throw new CommandException(ExitCode.Usage, $"{path} must hold {NvmeSecret.Expected}");
+                ? line
+                : throw new CommandException(ExitCode.Usage, $"{path} must hold {NvmeSecret.Expected}");
         }
         catch (IOException unreadable)
         {
@@ -76,7 +77,8 @@ internal sealed class NvmeOptions
 
     public static void Show(NvmeView export, Output output)
     {
-        output.Row("nvme host", $"{export.Host}, {(export.SecretFingerprint is null ? "without" : "with")} a secret");
+        string secret = export.SecretFingerprint is null ? "without a secret" : "with a secret";
+        output.Row("nvme host", $"{export.Host}, {secret}");
         output.Row("nvme device", export.Device);
         foreach (NvmePathView path in export.Paths)
         {

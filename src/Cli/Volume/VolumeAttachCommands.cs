@@ -47,8 +47,7 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
             Description = "Take the volume over from a failed node; if that node is still running, it is " +
                 "cut off, and users of the volume there get errors",
         };
-        Option<string?> holder =
-            Holder("With --takeover: refuse if a node other than NODE has the volume");
+        Option<string?> holder = Holder("With --takeover: refuse if a node other than NODE has the volume");
         var readOnly =
             new Option<bool>("--read-only") { Description = "The device and the export refuse writes" };
         var nvme = new NvmeOptions();
@@ -114,6 +113,13 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
                 {
                     session.Confirm(
                         $"volume {volume} will be detached by force; its users get errors", "volume", volume);
+                    VolumeView? before = await Idempotency.FindAsync(
+                        () => session.Cluster.CallAsync(VolumeApi.Volume.For(volume), session.Ended));
+                    if (before?.Attachment?.Nvme is { } export)
+                    {
+                        session.Output.Remark("qublk: if the requests of its NVMe host hang afterwards, " +
+                            $"run this there: nvme disconnect -n {export.Subsystem}");
+                    }
                 }
 
                 return await VolumeCommands.ChangeAsync(

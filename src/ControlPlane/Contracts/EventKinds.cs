@@ -11,7 +11,8 @@ internal static class EventKinds
     [
         "quorum-lost", "host-silent", "failover-waits", "resume-failed", "scrub-not-repaired",
         "replicas-differ",
-        "loss-accepted", "metadata-no-leader", "disk-full", "drill-failed", "drill-stuck", "snapshot-lost", "host-fenced",
+        "loss-accepted", "metadata-no-leader", "disk-full", "drill-failed", "drill-stuck",
+        "snapshot-lost", "host-fenced",
     ];
 
     // Less safe than configured, or something that was asked for has failed.

@@ -25,7 +25,8 @@ internal enum NvmePathState
 /// <param name="Address">Where the node serves NVMe/TCP: HOST:PORT.</param>
 /// <param name="State">Its state.</param>
 /// <param name="KeepAliveMs">The host's keep-alive timeout, 0 for none; null if it is not connected.</param>
-internal sealed record NvmePathView(string Node, string Address, NvmePathState State, long? KeepAliveMs = null)
+internal sealed record NvmePathView(
+    string Node, string Address, NvmePathState State, long? KeepAliveMs = null)
 {
     /// <summary>Whether the host is known to be connected.</summary>
     public bool IsConnected() => State > NvmePathState.Unconnected;

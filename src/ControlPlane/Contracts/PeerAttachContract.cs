@@ -1,5 +1,5 @@
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 
 namespace Ublk.ControlPlane.Contracts;
 
@@ -44,7 +44,8 @@ internal sealed record PeerAttachRequest
     public static PeerAttachRequest As(string volume, AttachmentRecord before) => new()
     {
         Volume = volume, IsDevice = before.IsDevice, Nbd = before.Nbd, SecureNbd = before.SecureNbd,
-        VhostUser = before.VhostUser, Nvme = NvmeOrder.Continuing(before.Nvme), IsReadOnly = before.IsReadOnly,
+        VhostUser = before.VhostUser, Nvme = NvmeOrder.Continuing(before.Nvme),
+        IsReadOnly = before.IsReadOnly,
     };
 }
 

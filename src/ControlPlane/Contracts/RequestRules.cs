@@ -1,7 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Contracts;
@@ -206,7 +206,8 @@ internal static class RequestRules
         _ = Checked(new DetachRequest { Holder = request.Holder });
         if (!request.HasFrontends())
         {
-            throw Wrong("choose a frontend: a ublk device (ublk), an NBD export (nbd), both, vhostUser or nvme");
+            throw Wrong(
+                "choose a frontend: a ublk device (ublk), an NBD export (nbd), both, vhostUser or nvme");
         }
 
         if (ProblemOfNvme(request) is { } wrong)

@@ -1,6 +1,6 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 
 namespace Ublk.ControlPlane.Control;
 

@@ -53,10 +53,11 @@ internal sealed class HostChoice(NodeWatch watch)
         return null;
     }
 
-    /// <summary>Whether a volume's NVMe host reaches a node that could serve it, but not its writer.</summary>
+    /// <summary>Whether a volume's NVMe host reaches a fit node, but not its writer.</summary>
     public bool IsPathElsewhere(ClusterState state, VolumeRecord volume, long nowMs) =>
         volume.Attachment is { Nvme: not null } now && watch.IsThere(now.Node, nowMs) &&
-        !HasPath(volume, now.Node) && state.Nodes.Any(node => IsFit(node, now, nowMs) && HasPath(volume, node.Id));
+        !HasPath(volume, now.Node) &&
+        state.Nodes.Any(node => IsFit(node, now, nowMs) && HasPath(volume, node.Id));
 
     /// <summary>The NBD address of a volume after it moves to another node.</summary>
     /// <param name="nbd">The previous address; null for none.</param>

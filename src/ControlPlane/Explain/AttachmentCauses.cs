@@ -135,7 +135,8 @@ internal static class AttachmentCauses
             yield return Findings.Of(FindingCode.TakeoverPossible, Severity.Critical,
                 what + $"If that node is down and starting its daemon does not help, node {target} can " +
                 "take the volume over: the replicas that answer have every acknowledged write. If node " +
-                $"{s.AttachedNode} is only disconnected, it is fenced and I/O on its device fails.",
+                $"{s.AttachedNode} is only disconnected, it is fenced" +
+                (s.Facts.Record.Attachment?.Nvme is null ? " and I/O on its device fails." : "."),
                 OperatorCommand.TakeOver(s.Volume, target, s.Facts.Record.Attachment));
         }
         else if (s.Node(s.AttachedNode)?.IsReplaced() == true)

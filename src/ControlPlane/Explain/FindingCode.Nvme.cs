@@ -6,7 +6,7 @@ internal static partial class FindingCode
     /// <summary>
     /// The NVMe host's writes fail, because the volume has lost some of them, or has had another writer.
     /// </summary>
-    /// <remarks>On the host, unmount the volume, disconnect it, connect again and check its data.</remarks>
+    /// <remarks>On the host, disconnect the volume, unmount it, connect again and check its data.</remarks>
     public const string NvmeHostFenced = "nvme-host-fenced";
 
     /// <summary>The NVMe host is connected, but not to the node that serves the volume.</summary>

@@ -24,9 +24,10 @@ internal static class NvmeCauses
         if (Connected(s).Any(path => path.State == NvmePathState.Fenced))
         {
             yield return Findings.Of(FindingCode.NvmeHostFenced, Severity.Critical,
-                $"the NVMe host of volume {s.Volume} gets I/O errors, because what it has cached may no longer " +
-                "match the volume. On that host, unmount the volume, run " +
-                $"'nvme disconnect -n {ExportOf(s)!.Subsystem}', connect again, and check its data.",
+                $"the NVMe host of volume {s.Volume} gets I/O errors, because what it has cached may no " +
+                "longer match the volume. On that host, run " +
+                $"'nvme disconnect -n {ExportOf(s)!.Subsystem}', unmount the volume, connect again, " +
+                "and check its data.",
                 OperatorCommand.Show(s.Volume));
         }
     }
@@ -39,8 +40,8 @@ internal static class NvmeCauses
             NvmePathView? other = paths.FirstOrDefault(
                 path => s.Node(path.Node) is { IsReachable: true, Standing: NodeStanding.Active });
             yield return Findings.Of(FindingCode.NvmeWriterUnreached, Severity.Critical,
-                $"the NVMe host of volume {s.Volume} is not connected to node {s.AttachedNode}, which serves " +
-                "it, so its requests wait. Repair that link, or move the volume to a node that it reaches.",
+                $"the NVMe host of volume {s.Volume} is not connected to node {s.AttachedNode}, which " +
+                "serves it, so its requests wait. Repair that link, or move the volume to another node.",
                 other is not null && s is { IsCurrent: true, HasEveryWrite: true }
                     ? OperatorCommand.Move(s.Volume, other.Node) : OperatorCommand.Show(s.Volume));
         }
@@ -61,8 +62,8 @@ internal static class NvmeCauses
         if (missing.Length > 0 && Connected(s).Length > 0)
         {
             yield return Findings.Of(FindingCode.NvmePathMissing, Severity.Warning,
-                $"the NVMe host of volume {s.Volume} is not connected to {Phrase.And(missing)}, and could not " +
-                "follow the volume there. Repeat its connect command, which adds the missing paths.",
+                $"the NVMe host of volume {s.Volume} is not connected to {Phrase.And(missing)}, and " +
+                "could not follow the volume there. Repeat its connect command, which adds new paths.",
                 OperatorCommand.Show(s.Volume));
         }
         else if (paths.Count < Math.Min(2, s.Replicas.Count))
@@ -91,8 +92,8 @@ internal static class NvmeCauses
         if (ExportOf(s) is not null && Connected(s).Length == 0)
         {
             yield return Findings.Of(FindingCode.NvmeUnconnected, Severity.Note,
-                $"the NVMe host of volume {s.Volume} is connected to no node that answers. The volume shows " +
-                "the command that connects it.",
+                $"the NVMe host of volume {s.Volume} is connected to no node that answers. The volume " +
+                "shows the command that connects it.",
                 OperatorCommand.Show(s.Volume));
         }
     }

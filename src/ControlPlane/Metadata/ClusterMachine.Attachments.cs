@@ -1,5 +1,5 @@
 using Ublk.Common;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 
 namespace Ublk.ControlPlane.Metadata;
 

@@ -267,7 +267,8 @@ internal static partial class ClusterMachine
             return To(state, volume with
             {
                 InForce = confirm.Number,
-                Nvme = volume.Nvme is { } nvme ? nvme with { SizeBytes = volume.Configuration.SizeBytes } : null,
+                Nvme = volume.Nvme is { } nvme
+                    ? nvme with { SizeBytes = volume.Configuration.SizeBytes } : null,
             });
         }
 

@@ -7,7 +7,7 @@ namespace Ublk.ControlPlane.Metadata;
 /// <summary>
 /// What a node keeps of the metadata, in one directory:
 /// <code>
-/// cluster.json  the last state seen, without secrets: a MetadataView
+/// cluster.json  the last state seen, without the voters' secrets: a MetadataView
 /// addresses.json the current addresses of the nodes: an AddressBook
 /// raft/         its copy of the log, while it is a voter or is becoming one
 /// beginning     exists while raft/ is being created and no node relies on it yet
@@ -66,7 +66,7 @@ internal sealed class MetadataFiles(string root)
     }
 
     /// <summary>Caches a view.</summary>
-    /// <param name="view">The view; any secrets are left out.</param>
+    /// <param name="view">The view; the voters' secrets are left out.</param>
     public void WriteView(MetadataView view) => DurableFile.Replace(
         ViewPath,
         JsonSerializer.SerializeToUtf8Bytes(

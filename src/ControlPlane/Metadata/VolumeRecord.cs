@@ -1,5 +1,5 @@
 using System.Text.Json.Serialization;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 
 namespace Ublk.ControlPlane.Metadata;
 

@@ -49,7 +49,7 @@ internal sealed class NvmeIoQueue(NvmeSession session, VolumeController controll
 
         (_receiving, _receivingOffset) = (request, 0);
         request.Refusal = !request.Begin(command) ? NvmeStatus.InvalidOpcode
-            : controller.Admit(command.Namespace, request.Operation == BlockOperation.Write);
+            : controller.Admit(command.Namespace, request.Operation == BlockOperation.Read);
         if (request.Refusal == NvmeStatus.Success)
         {
             _writer = controller.Subsystem.Writer!;

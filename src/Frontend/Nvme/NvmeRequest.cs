@@ -114,8 +114,10 @@ internal sealed class NvmeRequest(int tag)
             while (_nextRange <= (byte)Command.Dword10 && request.LengthBytes == 0)
             {
                 (ulong first, uint blocks) = RangeAt(_nextRange++);
-                request =
-                    request with { OffsetBytes = (long)first * blockBytes, LengthBytes = blocks * blockBytes };
+                request = request with
+                {
+                    OffsetBytes = (long)first * blockBytes, LengthBytes = blocks * blockBytes,
+                };
             }
 
             return request.LengthBytes > 0 && (Command.Dword11 & Deallocates) != 0;

@@ -38,11 +38,12 @@ public static class NvmeServer
         {
             await connection.RunAsync().ConfigureAwait(false);
 
-            // This may be the loop's thread, on which the admission must not run.
-            if (!session.IsEnded &&
-                await Task.Run(() => admit(session.Connect!)).ConfigureAwait(false) is { } admission)
+            if (!session.IsEnded)
             {
-                if (admission.Volume?.Transport is { } home)
+                // This may be the loop's thread, on which the admission must not run.
+                NvmeAdmission? admission =
+                    await Task.Run(() => admit(session.Connect!)).ConfigureAwait(false);
+                if (admission?.Volume?.Transport is { } home)
                 {
                     await connection.MoveAsync(home).ConfigureAwait(false);
                 }
@@ -59,9 +60,13 @@ public static class NvmeServer
         return session.Complaint is { } why ? $"{host} at {address} was disconnected, because {why}" : null;
     }
 
-    private static void Admit(NvmeSession session, NvmeAdmission admission)
+    private static void Admit(NvmeSession session, NvmeAdmission? admission)
     {
-        if (admission.List is { } list)
+        if (admission is null)
+        {
+            session.Defer();
+        }
+        else if (admission.List is { } list)
         {
             session.Admit(list, admission.ControllerId);
         }

@@ -104,6 +104,16 @@ internal sealed class NvmeSession(INvmeLink link, string address, long beganAtNs
         }
     }
 
+    /// <summary>
+    /// Tells the host to connect again later, and leaves it to the host to close. While Linux connects, it
+    /// does not notice a closed connection, and would wait a minute for its answer.
+    /// </summary>
+    public void Defer(string? complaint = null)
+    {
+        (Stage, Complaint) = (SessionStage.Authenticating, complaint);
+        Output.Respond(_command.Id, NvmeStatus.ControllerBusy);
+    }
+
     /// <summary>Checks the time limits and looks for news; call about twice a second.</summary>
     public void OnTick(long nowNs)
     {
@@ -134,7 +144,7 @@ internal sealed class NvmeSession(INvmeLink link, string address, long beganAtNs
             return;
         }
 
-        (Stage, Complaint) = (SessionStage.Ended, complaint);
+        (Stage, Complaint) = (SessionStage.Ended, Complaint ?? complaint);
         link.Close();
         if (_controller is not VolumeController controller)
         {
@@ -267,7 +277,8 @@ internal sealed class NvmeSession(INvmeLink link, string address, long beganAtNs
             case (SessionStage.Connecting, FabricsCommand.Connect) when _data.Length == NvmeConnect.DataBytes:
                 Connect = NvmeConnect.Parse(_command, _data, address);
                 (Output.Queue, Stage) = ((Connect.Queue, Connect.Depth), SessionStage.Admitting);
-                if (Connect.Depth > QueueDepth || Connect.Queue > (Connect.Subsystem == DiscoveryName ? 0 : 1))
+                if (Connect.Depth > QueueDepth ||
+                    Connect.Queue > (Connect.Subsystem == DiscoveryName ? 0 : 1))
                 {
                     Refuse(NvmeStatus.InvalidConnect, "it wants more queues, or deeper ones, than it may");
                 }
@@ -307,11 +318,12 @@ internal sealed class NvmeSession(INvmeLink link, string address, long beganAtNs
     {
         if (chap.IsProven)
         {
-            _chap = null; // The host may authenticate again at any time.
             if (Stage == SessionStage.Authenticating && !TryServe())
             {
                 return;
             }
+
+            _chap = null; // The host may authenticate again at any time.
         }
 
         byte[] answer = new byte[_command.DataBytes];
@@ -323,19 +335,19 @@ internal sealed class NvmeSession(INvmeLink link, string address, long beganAtNs
         }
     }
 
-    // None of these refusals is final, so the host keeps its path and tries again.
     private bool TryServe()
     {
+        Complaint = null;
         NvmeSubsystem subsystem = _subsystem!;
         subsystem.Refresh(_nowNs);
         VolumeController? current = subsystem.Controller;
         if (subsystem.Export?.Host != Connect!.Host || subsystem.Export.Key != _key)
         {
-            End(complaint: null);
+            Defer();
         }
         else if (current?.Session.Connect!.Origin is { } other && other != Connect.Origin)
         {
-            Refuse(NvmeStatus.ControllerBusy, $"a host with the same name is connected from {other.Address}");
+            Defer($"a host with the same name is connected from {other.Address}");
         }
         else if (Connect.Queue == 0)
         {
@@ -351,10 +363,10 @@ internal sealed class NvmeSession(INvmeLink link, string address, long beganAtNs
         }
         else
         {
-            End(complaint: null);
+            Defer();
         }
 
-        return !IsEnded;
+        return Stage == SessionStage.Serving;
     }
 
     private void Refuse(NvmeStatus status, string complaint)

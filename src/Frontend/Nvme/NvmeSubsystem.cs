@@ -5,7 +5,7 @@ namespace Ublk.Frontend.Nvme;
 
 /// <summary>
 /// One volume as one node shows it to its host. A host repeats its requests as soon as it gives a connection
-/// up, so this class keeps the originals from landing later: there is one controller at a time, no connection
+/// up, so this class keeps the originals from landing later: there is one controller at a time, no I/O queue
 /// outlives the writer, and nothing is served while a change of an ended connection is in flight.
 /// It has no clock or socket, and is used on the volume's loop.
 /// </summary>
@@ -55,7 +55,7 @@ public sealed class NvmeSubsystem(INvmeVolume volume) : IBlockCompletion
         Writer = null;
         _drained ??= new(TaskCreationOptions.RunContinuationsAsynchronously);
         Task drained = _drained.Task;
-        Controller?.Session.End(complaint: null);
+        SendHostAway();
         Update();
         return drained;
     }
@@ -81,9 +81,13 @@ public sealed class NvmeSubsystem(INvmeVolume volume) : IBlockCompletion
         // A writer that only the host still reaches would hold its requests, while another could serve them.
         _answeredAtNs = IsServedHere ? nowNs : _answeredAtNs;
         (bool wasCutOff, _isCutOff) = (_isCutOff, Writer is not null && nowNs - _answeredAtNs > CutOffNs);
-        if (isWithdrawn || (_isCutOff && !wasCutOff))
+        if (isWithdrawn)
         {
             Controller?.Session.End(complaint: null);
+        }
+        else if (_isCutOff && !wasCutOff)
+        {
+            SendHostAway();
         }
 
         Update();
@@ -139,6 +143,15 @@ public sealed class NvmeSubsystem(INvmeVolume volume) : IBlockCompletion
         }
 
         Path = Controller?.Path;
+    }
+
+    // A host that is still connecting has sent no request, and would not notice the end for a minute.
+    private void SendHostAway()
+    {
+        if (Controller is { IoSession: not null })
+        {
+            Controller.Session.End(complaint: null);
+        }
     }
 
     // Old reads are not waited for: one may hang on a local disk that the writer no longer needs.

@@ -44,12 +44,13 @@ internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsy
     private bool HasEndedNamespace => _namespace != subsystem.Export?.Namespace;
 
     /// <summary>Whether an I/O command may go to the writer now.</summary>
-    public NvmeStatus Admit(uint namespaceId, bool isWrite)
+    public NvmeStatus Admit(uint namespaceId, bool isRead)
     {
         if (namespaceId != subsystem.Export!.Namespace)
         {
-            _isFenced |= isWrite;
-            return NvmeStatus.InvalidNamespace;
+            // Linux takes "invalid namespace" for "not supported", with which an fsync succeeds.
+            _isFenced |= !isRead;
+            return NvmeStatus.InternalError;
         }
 
         _isFenced = false;

@@ -26,7 +26,8 @@ internal sealed class DrillClosing(DrillContext services, OpenDrill drill)
         if (services.Cluster.Metadata.State.Volume(DrillVolume.Name)?.Attachment is { } attachment)
         {
             // If this fails, the judge counts the blocks as undecided.
-            _ = await services.TryAsync(_request.Roles.NvmeClient ?? attachment.Node, DrillRpcs.Sweep, _request);
+            _ = await services.TryAsync(
+                _request.Roles.NvmeClient ?? attachment.Node, DrillRpcs.Sweep, _request);
         }
 
         bool isComplete = await watch.DrainAsync() &&

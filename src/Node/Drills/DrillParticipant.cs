@@ -1,7 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Node.Drills.Agent;
 using Ublk.Node.Drills.Faults;
 using Ublk.Node.Hosting;
@@ -281,7 +281,8 @@ internal sealed class DrillParticipant(DrillContext services)
                 Data = Path.GetFullPath(Node.Directory.Root), Image = ImageOf(request),
                 DeadlineNs = deadlineNs,
                 Addresses = AddressesOf(isOwn: true), PeerAddresses = AddressesOf(isOwn: false),
-                NvmeAddresses = [.. NvmePort.All(Node.Metadata.State, Node.Addresses).Select(one => one.Address)],
+                NvmeAddresses =
+                    [.. NvmePort.All(Node.Metadata.State, Node.Addresses).Select(one => one.Address)],
             },
         };
     }

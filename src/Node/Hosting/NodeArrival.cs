@@ -1,7 +1,9 @@
+using System.Net;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Node.Peers;
 
 namespace Ublk.Node.Hosting;
@@ -10,7 +12,7 @@ namespace Ublk.Node.Hosting;
 internal sealed class NodeArrival(
     NodeDirectory directory, NodeSettings settings, PeerClients peers, TimeProvider time)
 {
-    // How long a start waits for voters that all accept a connection and then hang.
+    // How long a start waits for a name server, or for voters that all accept a connection and then hang.
     private static readonly TimeSpan s_hearLimit = TimeSpan.FromSeconds(1);
 
     private Task _heard = Task.CompletedTask;
@@ -25,10 +27,8 @@ internal sealed class NodeArrival(
     {
         await Guard.RequireAloneAsync();
         NodeContact contact = peers.Addresses.Of(Self.Node, Self.Address)
-            .At(settings.Address, settings.DataAddress) with
-        {
-            Level = ClusterRules.Level, Nvme = settings.Nvme?.ToString(),
-        };
+            .At(settings.Address, settings.DataAddress);
+        contact = contact with { Level = ClusterRules.Level, Nvme = await NvmeAddressAsync(contact.Address) };
         ListenPorts.Require(settings, contact);
         peers.Addresses.Update(contact, time.GetUtcNow());
         return contact.Address;
@@ -61,5 +61,21 @@ internal sealed class NodeArrival(
         {
             await Guard.RequireAloneAsync();
         }
+    }
+
+    // Debian's nvme-cli resolves no names. If this node cannot either, hosts are told the name all the same.
+    private async Task<string?> NvmeAddressAsync(string own)
+    {
+        if (settings.Nvme is not { } at || IPAddress.TryParse(NvmePort.HostOf(at, own), out _))
+        {
+            return settings.Nvme?.ToString();
+        }
+
+        Task<IPAddress[]> found =
+            Dns.GetHostAddressesAsync(NvmePort.HostOf(at, own)).WaitAsync(s_hearLimit, time);
+        await ((Task)found).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        IPAddress? address = (found.IsCompletedSuccessfully ? await found : [])
+            .Where(one => !IPAddress.IsLoopback(one) && !one.IsIPv6LinkLocal).MinBy(one => one.AddressFamily);
+        return new IPEndPoint(address ?? at.Address, at.Port).ToString();
     }
 }

@@ -6,7 +6,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Identity;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Node.Logging;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;

@@ -9,11 +9,11 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Ublk;
 using Ublk.Node.Disks;
 using Ublk.Node.Logging;
-using Ublk.Node.Nvme;
 using Ublk.Node.Peers;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
 using Ublk.Node.Volumes.Devices;
+using Ublk.Node.Volumes.Nvme;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
 using Ublk.Wire.Ids;
@@ -64,7 +64,8 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
             context.WatchAsync("list of replicas", host.Replicas.FollowAsync(ending), ending),
             store.RunAsync(loop => context.WatchAsync("store of snapshots", loop, ending), ending),
             context.WatchAsync("search for duplicates", guard.RunAsync(context.OnFault, ending), ending),
-            context.WatchAsync("NVMe listener", new NvmeListener(host).RunAsync(settings.Nvme, ending), ending),
+            context.WatchAsync(
+                "NVMe listener", new NvmeListener(host).RunAsync(settings.Nvme, ending), ending),
             context.WatchAsync(
                 "exchange of addresses", exchange.RunAsync(metadata, settings.Peers, ending), ending));
     }

@@ -3,8 +3,8 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
-using Ublk.Node.Nvme;
 using Ublk.Node.Volumes;
+using Ublk.Node.Volumes.Nvme;
 using static Ublk.Node.Operations.ClusterAccess;
 
 namespace Ublk.Node.Operations;
@@ -80,7 +80,7 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
         if (record.Attachment?.Nvme is not null && !request.IsForced &&
             (await cluster.ReadForAsync(volume, cancellationToken)).IsHostConnected(record))
         {
-            throw NvmeOperations.InUse(volume);
+            throw NvmeFrontend.InUse(volume);
         }
 
         if (record.Attachment is { } attachment && !(attachment.IsTemporary && request.Holder is not null))

@@ -5,7 +5,6 @@ using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Hosting;
-using Ublk.Node.Nvme;
 using Ublk.Node.Volumes;
 
 namespace Ublk.Node.Operations;

@@ -1,7 +1,6 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Node.Nvme;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;

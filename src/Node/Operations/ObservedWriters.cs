@@ -52,7 +52,8 @@ internal static class ObservedWriters
         (ClusterState state, bool isDevice) = (observed.State, leaving is { IsDevice: true });
         bool MayHave(uint node) => node != leaving?.Node && state.Node(node) is { TakesData: true } &&
             observed.ReportOf(node) is { } report && !(report.KnownLevel < state.Level) &&
-            !(isDevice && report.HasDevices == false) && (leaving?.Nvme is null || report.NvmePaths is not null);
+            !(isDevice && report.HasDevices == false) &&
+            (leaving?.Nvme is null || report.NvmePaths is not null);
         uint best = volume.Replicas.Zip(observed.ReplicasOf(volume))
             .OrderBy(one => (!one.Second.IsWell(), !one.Second.Decides, loadOf?.Invoke(one.First.Node)))
             .Select(one => one.First.Node).Concat(state.Nodes.Select(node => node.Id))

@@ -249,6 +249,12 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
         {
             NodeRecord to = observed.State.Node(
                 observed.ReportOf(before.Node) is null ? plan.Kept[0].Node : before.Node)!;
+            if (before.Nvme is not null)
+            {
+                to = observed.State.Nodes.Where(node => node.TakesData).Prepend(to)
+                    .FirstOrDefault(node => observed.ReportOf(node.Id)?.NvmePaths is not null, to);
+            }
+
             PeerAttachRequest request = cluster.PeerRequestFor(volume, before, to) with
             {
                 Nvme = before.Nvme is { } host ? new(host) { MayBegin = true } : null,

@@ -1,7 +1,9 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Replication.State;
+using Ublk.Uring;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Volumes;
@@ -22,6 +24,15 @@ internal static class AttachmentRules
         }
 
         RequireHolder(state, volume, request.Holder, node.Value);
+        if (request.TakesOver && volume.Attachment is { Nvme: { } host, IsReadOnly: var isReadOnly } &&
+            !NvmeRules.Continues(volume, request.Nvme, request.IsReadOnly))
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"with these options, the NVMe host of volume {volume.Name} would lose its disk",
+                $"take it over with only --nvme {ShellWord.Quote(host)}" +
+                $"{(isReadOnly ? " --read-only" : "")}, or detach it first");
+        }
+
         bool isHere = volume.Attachment is { } now && now.Node == node.Value && now.Nonce == nonce;
         return volume.Attachment is null || isHere || request.TakesOver ? volume
             : throw Elsewhere(volume, state, node);

@@ -1,7 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.State;
 using Ublk.Wire.Ids;

@@ -1,6 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Frontend.Targets;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
@@ -122,6 +122,19 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         });
     }
 
+    /// <summary>Why users from before a restart must not go on; null if they may.</summary>
+    public async Task<string?> WhyOutdatedAsync(ClusterVolumeTarget volume)
+    {
+        ServedLife? before = host.Run.ServerOf(attachment.Name);
+        if (await IsOutdatedAsync(volume))
+        {
+            return $"volume {attachment.Name} was written to elsewhere since it was served " +
+                $"here{(before is null ? "" : $" in epoch {before.Epoch}")}";
+        }
+
+        return volume.HasLostFormerWrites ? LostWrites : null;
+    }
+
     // Whether this node's clients may remember data that another writer has changed (rule 7). The partner of
     // a sharing is no other writer: the same client uses both nodes.
     public Task<bool> IsOutdatedAsync(ClusterVolumeTarget writer)
@@ -231,7 +244,8 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         : throw new CommandException(ExitCode.NotFound, $"volume {attachment.Name} was deleted meanwhile");
 
     private bool HasNvmeHostWritten() =>
-        host.Metadata.State.Volume(attachment.Name) is { } volume && NvmeRules.MayHaveUnflushed(volume, host.Nonce);
+        host.Metadata.State.Volume(attachment.Name) is { } volume &&
+        NvmeRules.MayHaveUnflushed(volume, host.Nonce);
 
     private ClusterVolumeOptions OptionsOf(VolumeRecord volume, IReadOnlyList<VolumePlace> places) => new()
     {

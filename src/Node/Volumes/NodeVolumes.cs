@@ -83,7 +83,8 @@ internal sealed partial class NodeVolumes(VolumeServices host)
             bool isPending = false;
             foreach (VolumeRecord volume in state.Volumes)
             {
-                isPending |= AttachmentRules.IsGiven(volume.Attachment, host.Node, host.Nonce) && !TryTake(volume);
+                isPending |=
+                    AttachmentRules.IsGiven(volume.Attachment, host.Node, host.Nonce) && !TryTake(volume);
             }
 
             // A voter that catches up may show an attach without the detach that has followed it.

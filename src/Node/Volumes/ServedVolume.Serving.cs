@@ -58,7 +58,8 @@ internal sealed partial class ServedVolume
         await Task.Delay(s_releasePause, _host.Time);
         _following = ResumeServingAsync();
         _ = await Polling.AskAsync(
-            () => Task.FromResult(IsServed || _following.IsCompleted), isOver => !isOver, s_serveLimit, _host.Time);
+            () => Task.FromResult(IsServed || _following.IsCompleted), isOver => !isOver,
+            s_serveLimit, _host.Time);
     }
 
     private async Task<bool> IsReadyAsync(ClusterVolumeTarget writer) =>
@@ -196,19 +197,8 @@ internal sealed partial class ServedVolume
 
     // Replicas know whether another node was given the volume, but only the metadata knows of a forced detach
     // with no new writer. If the metadata has no leader, devices do not wait for one.
-    private async Task<ClusterState> AskAsync()
-    {
-        using var limit = new CancellationTokenSource(s_askLimit, _host.Time);
-        using var both = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, _ending.Token);
-        try
-        {
-            return await _host.Metadata.ReadAsync(both.Token);
-        }
-        catch (Exception failure) when (failure is MetadataException or OperationCanceledException)
-        {
-            return _host.Metadata.State;
-        }
-    }
+    private async Task<ClusterState> AskAsync() =>
+        await _host.TryReadAsync(s_askLimit, _ending.Token) ?? _host.Metadata.State;
 
     private async Task StartFrontendsAsync(ClusterVolumeTarget volume)
     {
@@ -233,19 +223,7 @@ internal sealed partial class ServedVolume
             return;
         }
 
-        ServedLife? before = _host.Run.ServerOf(Name);
-        string? why = null;
-        if (await _local.IsOutdatedAsync(volume))
-        {
-            why = $"volume {Name} was written to elsewhere since it was served " +
-                $"here{(before is null ? "" : $" in epoch {before.Epoch}")}";
-        }
-        else if (volume.HasLostFormerWrites)
-        {
-            why = _local.LostWrites;
-        }
-
-        if (why is not null)
+        if (await _local.WhyOutdatedAsync(volume) is { } why)
         {
             _attachment.Tell("outdated", $"{why}; its old device fails every request, and is removed");
             await _frontends.DropAsync();
@@ -344,21 +322,16 @@ internal sealed partial class ServedVolume
 
     private async Task EndLostAsync(string why)
     {
-        bool fences = _nvme is { MustFence: true };
-        (string kind, string effect) = (_nvme, fences) switch
+        _nvme?.OnLost(why);
+        if (_nvme is null)
         {
-            (null, _) => ("lost", "its device here fails every request, and is removed"),
-            (_, true) => ("host-fenced", "its NVMe host gets errors until it disconnects and connects again"),
-            _ => ("detached", "its writer on this node has ended"),
-        };
-        _attachment.Tell(kind, $"{why}; {effect}");
+            _attachment.Tell("lost", $"{why}; its device here fails every request, and is removed");
+        }
+
         _attachment.Loss ??= why;
         await EndAsync(isForced: true);
         await _frontends.DropAsync();
         await _host.Hook.StopAsync(Name);
-        if (_nvme is not null)
-        {
-            await _nvme.RestartAsync(fences);
-        }
+        await (_nvme?.RestartAsync() ?? Task.CompletedTask);
     }
 }

@@ -1,8 +1,8 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Nvme;
-using Ublk.Node.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
+using Ublk.Node.Volumes.Nvme;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Snapshots;
@@ -190,7 +190,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
     public async Task<AttachmentReport> ReportAsync()
     {
         AttachmentReport report = _local.Target is { } volume
-            ? await _local.Loop.InvokeAsync(() => ReportOf(Name, volume))
+            ? await _local.Loop.InvokeAsync(() => WriterReport.Of(Name, volume))
             : NotBegun();
         return report with
         {
@@ -213,27 +213,6 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
             FilledBytes = FilledBytes > 0 ? FilledBytes : null,
         };
     }
-
-    /// <summary>The status of a volume, without its frontends. On its loop.</summary>
-    public static AttachmentReport ReportOf(string name, ClusterVolumeTarget volume) => new()
-    {
-        Volume = name,
-        Epoch = volume.Epoch.Value,
-        Stage = volume.Stage,
-        Problem = volume.Stage == PrimaryStage.Serving ? null : volume.Problem,
-        Configuration = volume.ConfigurationNumber,
-        IsSettled = volume.IsSettled,
-        SizeBytes = volume.SizeBytes,
-        Places = [.. volume.Status().Select(place => new PlaceReport(
-            place.Place, place.Stage, place.Problem, place.Damage)
-        {
-            CountsWhereWhole = place.CountsWhereWhole,
-            MissingRegions = place.MissingRegions,
-            SkippedRegions = place.SkippedRegions,
-            CopiedBytesPerSecond = place.CopiedBytesPerSecond,
-        })],
-        LacksLease = !volume.HasLease,
-    };
 
     /// <inheritdoc cref="VolumeFrontends.ReserveExportAsync"/>
     public Task<int> ReserveExportAsync() => _frontends.ReserveExportAsync();

@@ -2,12 +2,12 @@ using Microsoft.Extensions.Logging;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Frontend.Nbd;
 using Ublk.Frontend.Ublk;
 using Ublk.Frontend.VhostUser;
-using Ublk.Node.Nvme;
 using Ublk.Node.Volumes.Devices;
+using Ublk.Node.Volumes.Nvme;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
 
@@ -17,7 +17,8 @@ namespace Ublk.Node.Volumes;
 /// The frontends of an attached volume: a block device, an NBD export, both, a guest's socket, an NVMe host's
 /// subsystem, or none.
 /// </summary>
-internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest request, NvmeFrontend? nvme = null)
+internal sealed class VolumeFrontends(
+    VolumeServices host, PeerAttachRequest request, NvmeFrontend? nvme = null)
 {
     /// <summary>All exports of a loop share it. Group 1 is for the sessions with other nodes.</summary>
     public const ushort NbdBufferGroup = 2;
@@ -65,7 +66,7 @@ internal sealed class VolumeFrontends(VolumeServices host, PeerAttachRequest req
     {
         if (nvme is not null && !host.Nvme.IsOn)
         {
-            throw NvmeOperations.IsOff(host.Metadata.State.Node(host.Node.Value)?.Name);
+            throw NvmeFrontend.IsOff(host.Metadata.State.Node(host.Node.Value)?.Name);
         }
 
         _ = Address();

@@ -3,7 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Ublk;
-using Ublk.Node.Nvme;
+using Ublk.Node.Volumes.Nvme;
 using Ublk.Replication.Runtime;
 using Ublk.Wire.Ids;
 
@@ -63,4 +63,19 @@ internal sealed record VolumeServices
     /// <summary>Publishes a volume event and logs it.</summary>
     /// <param name="kind">The event kind, in kebab-case.</param>
     public void Tell(string volume, string kind, string text) => Log.Tell(Events, volume, kind, text);
+
+    /// <summary>The current metadata; null if no leader has answered in time.</summary>
+    public async Task<ClusterState?> TryReadAsync(TimeSpan limit, CancellationToken ending)
+    {
+        using var late = new CancellationTokenSource(limit, Time);
+        using var both = CancellationTokenSource.CreateLinkedTokenSource(late.Token, ending);
+        try
+        {
+            return await Metadata.ReadAsync(both.Token);
+        }
+        catch (Exception failure) when (failure is MetadataException or OperationCanceledException)
+        {
+            return null;
+        }
+    }
 }

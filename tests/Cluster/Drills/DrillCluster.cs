@@ -37,6 +37,7 @@ internal sealed class DrillCluster
             {
                 node.IsWitness = hasWitness && node.Name == "gamma";
                 node.Settings["drills"] = node.IsWitness && !isApart ? "off" : consent;
+                node.Settings["nvme"] = "on";
 
                 // The test is the service manager that starts a killed daemon again.
                 node.Program = ["env", $"NOTIFY_SOCKET={node.Run}/none", .. node.Program];
@@ -93,7 +94,7 @@ internal sealed class DrillCluster
         await UntilReadyAsync();
         using var over = new CancellationTokenSource();
         Task supervising = Task.CompletedTask;
-        if (arguments[0] == "kill")
+        if (arguments[0] is "kill" or "nvme-kill")
         {
             supervising = SuperviseAsync(Gamma, over.Token);
         }

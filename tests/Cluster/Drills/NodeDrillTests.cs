@@ -34,6 +34,13 @@ public sealed class NodeDrillTests
     });
 
     [Fact]
+    public Task AnNvmeHostFollowsItsVolume() => DrillCluster.RunAsync("node", async cluster =>
+    {
+        JsonElement report = await cluster.PassAsync(DrillCluster.OnGamma("nvme-kill", 6));
+        Assert.Contains("for NVMe host", $"{report.GetProperty("timeline")}");
+    });
+
+    [Fact]
     public Task EveryKillPasses() => DrillCluster.RunAsync("node", async cluster =>
     {
         List<double> seconds = [];

@@ -9,8 +9,12 @@ internal abstract class Check
     [
         new PatienceCheck(world), new MetadataCheck(world),
         new CopyCheck(world), new NumberCheck(world), new HealthCheck(world), new ProgressCheck(),
-        new ContentsCheck(world), new SnapshotCheck(world), new StandbyCheck(world),
+        new ContentsCheck(world), new SnapshotCheck(world), new StandbyCheck(world), new NvmeCheck(world),
     ];
+
+    public virtual void OnRequest(string target)
+    {
+    }
 
     public virtual void OnCommit(Cluster cluster, ClusterState before, ClusterCommand command)
     {

@@ -15,6 +15,7 @@ internal static class AdminPort
         this Daemon daemon, Endpoint<TRequest, TReply> endpoint, TRequest request)
     {
         World world = daemon.World;
+        world.Checks.ForEach(check => check.OnRequest(endpoint.Target));
         byte[] body = request switch
         {
             Nothing => [],

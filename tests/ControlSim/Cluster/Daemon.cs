@@ -97,7 +97,10 @@ internal sealed class Daemon : IClusterHost, IClusterNode
     public void Start()
     {
         NodeContact[] contacts = [.. Cluster.Hosts.Where(host => host.Id != 0)
-            .Select(host => new NodeContact(host.Id, host.Address, null, host.Level, World.NowMs + 1))];
+            .Select(host => new NodeContact(host.Id, host.Address, null, host.Level, World.NowMs + 1)
+            {
+                Nvme = "0.0.0.0:4420",
+            })];
         foreach (Daemon daemon in Cluster.Daemons)
         {
             daemon.Addresses.Merge(contacts);
@@ -167,6 +170,7 @@ internal sealed class Daemon : IClusterHost, IClusterNode
     {
         Node = Host.Id, Nonce = Nonce, HasDevices = true, IsPausing = isPausing, Level = Host.Level,
         Heard = Control.Heard(), Volumes = held,
+        NvmePaths = Heartbeat.VolumesOf(Volumes.NvmePaths),
         BadDisks = [.. Storage.Disks.Where(disk => disk.State != DiskState.Ok).Select(disk => disk.Name)],
     };
 

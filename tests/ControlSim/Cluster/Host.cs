@@ -33,6 +33,9 @@ internal sealed class Host
 
     public bool IsCutOff { get; set; }
 
+    /// <summary>Whether no NVMe host can connect to it.</summary>
+    public bool IsOutOfReach { get; set; }
+
     /// <summary>Whether some of its requests and replies are lost or late.</summary>
     public bool IsLossy { get; set; }
 

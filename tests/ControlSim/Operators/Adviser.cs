@@ -33,7 +33,11 @@ internal static partial class Adviser
         {
             ["volume", "attach", var volume, ..] => step.CallAsync(
                 VolumeApi.AttachVolume.For(volume),
-                new() { Node = node, Ublk = true, TakesOver = words.Contains("--takeover") }),
+                new()
+                {
+                    Node = node, Ublk = !words.Contains("--nvme"), Nvme = All("--nvme").FirstOrDefault(),
+                    TakesOver = words.Contains("--takeover"),
+                }),
             ["volume", "detach", var volume, ..] =>
                 step.CallAsync(VolumeApi.DetachVolume.For(volume), new(isForced)),
             ["volume", "move", var volume, var to, ..] =>
@@ -81,7 +85,8 @@ internal static partial class Adviser
         .All(disk => disk.IsLost || kept.Contains(disk.Host.Name));
 
     [GeneratedRegex(
-        @"(?:systemctl restart qublk' on|qublk) (?!status|\w+ (?:list|show|explain|check))[\w@ -]*\w",
+        @"(?:systemctl restart qublk' on|qublk) (?!status|\w+ (?:list|show|explain|check))" +
+        @"(?:nqn\.|[\w@ -])*\w",
         RegexOptions.None, 1000)]
     private static partial Regex Command();
 }

@@ -36,6 +36,14 @@ internal sealed record Profile(string Name, Verb[] Verbs)
             PrepareAsync = StandbyVerbs.PrepareAsync, Faults = DataFaults.All, Subject = "Standbys",
             Clusters = 2,
         },
+        new("nvme",
+        [
+            .. NvmeVerbs.All, .. NvmeVerbs.All, .. VolumeVerbs.Attachments, .. VolumeVerbs.Attachments,
+            .. VolumeVerbs.Volumes, .. NodeVerbs.All,
+        ])
+        {
+            PrepareAsync = NvmeVerbs.PrepareAsync, Faults = NvmeVerbs.Faults, Subject = "Nvme",
+        },
     ];
 
     /// <summary>The mistakes in the edits of this name are searched for in its histories.</summary>

@@ -1,3 +1,4 @@
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
@@ -7,8 +8,10 @@ namespace Ublk.ControlSim;
 /// <summary>Stands for <see cref="ServedVolume"/>: follows the metadata, and has a writer.</summary>
 internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAttachRequest request)
 {
+    private readonly uint? _firstNamespace = first.Nvme?.Namespace;
     private bool _isProposing;
     private int _waiting;
+    private bool _mustFence;
 
     public Daemon Daemon => daemon;
 
@@ -19,7 +22,10 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
     /// <summary>The last record that has given the volume to this node.</summary>
     public VolumeRecord Volume { get; private set; } = first;
 
-    public bool HasFrontend => request.IsDevice || request.Nbd is not null;
+    public bool HasFrontend => request.IsDevice || request.Nbd is not null || request.Nvme is not null;
+
+    /// <summary>The namespace in which it serves an NVMe host; null for none.</summary>
+    public uint? Namespace { get; private set; }
 
     public bool IsReadOnly => request.IsReadOnly;
 
@@ -48,11 +54,13 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
         new(volume.Name, daemon.Host.Id, daemon.Nonce, After: volume.Epoch, Above: 0)
         {
             VolumeId = volume.Id, TakesOver = request.TakesOver, IsDevice = request.IsDevice,
-            Nbd = request.Nbd, IsReadOnly = request.IsReadOnly,
+            Nbd = request.Nbd, IsReadOnly = request.IsReadOnly, Nvme = request.Nvme,
         };
 
     public bool IsAs(PeerAttachRequest other) =>
-        (other.IsDevice, other.Nbd, other.IsReadOnly) == (request.IsDevice, request.Nbd, request.IsReadOnly);
+        (other.IsDevice, other.Nbd, other.IsReadOnly) ==
+            (request.IsDevice, request.Nbd, request.IsReadOnly) &&
+        other.Nvme?.Host == request.Nvme?.Host;
 
     public void End(string why)
     {
@@ -75,6 +83,13 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
             return;
         }
 
+        if (own.Nvme != request.Nvme?.Host ||
+            (request.Nvme is not null && volume.Nvme!.Namespace != _firstNamespace))
+        {
+            End("its export has changed");
+            return;
+        }
+
         Volume = volume;
         bool isStandby = volume.IsStandbyNode(own.Node);
         if (isStandby || own.Nonce != daemon.Nonce)
@@ -87,7 +102,7 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
         }
 
         Writer?.Step();
-        if (!IsServed && (isStandby || Stage == PrimaryStage.Serving))
+        if ((isStandby || (Stage == PrimaryStage.Serving && AdmitsHost())) && !IsServed)
         {
             IsServed = true;
             daemon.World.Checks.ForEach(check => check.OnServed(this));
@@ -139,6 +154,25 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
         Places = Writer is null ? [] : [.. Volume.Replicas.Select(Writer.PlaceOf)],
     };
 
+    // Stands for NvmeFrontend, and for the writer's check before a recovery.
+    private bool AdmitsHost()
+    {
+        VolumeTruth truth = daemon.Cluster.Truths[Id];
+        if (truth.HasLostUnflushed && Writer!.HasLease)
+        {
+            _mustFence =
+                request.Nvme is not null && (IsServed || NvmeRules.MayHaveUnflushed(Volume, daemon.Nonce));
+            if (!_mustFence)
+            {
+                truth.HasLostUnflushed = false;
+                daemon.World.Check<NvmeCheck>().OnChanged(Id);
+            }
+        }
+
+        Namespace = request.Nvme is null ? null : Volume.Nvme!.Namespace;
+        return request.Nvme is null || (!_mustFence && Volume.Nvme!.Epoch >= Writer!.Epoch);
+    }
+
     private ClusterCommand? NextCommand(bool isStandby)
     {
         if (isStandby)
@@ -147,9 +181,16 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
                 ? new WantTurn(Name, daemon.Host.Id, daemon.Nonce) : null;
         }
 
-        if (Writer is null or { Stage: PrimaryStage.Failed })
+        if (_mustFence)
         {
-            return CommandOf(daemon, Volume, request with { TakesOver = Writer is null });
+            return NvmeRules.Restart(Volume, daemon.Host.Id, daemon.Nonce, Volume.Epoch, fences: true);
+        }
+
+        if (Writer is null or { Stage: PrimaryStage.Failed } ||
+            (Namespace is not null && Volume.Nvme!.Epoch < Writer.Epoch))
+        {
+            NvmeOrder? order = request.Nvme is { } nvme ? new(nvme.Host) { Serves = Namespace } : null;
+            return CommandOf(daemon, Volume, request with { TakesOver = Writer is null, Nvme = order });
         }
 
         return Writer.NextCommand(mayYield: _waiting == 0);

@@ -1,3 +1,4 @@
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Primary;
 using Ublk.Wire.Ids;
@@ -14,6 +15,16 @@ internal sealed class ModelVolumes(Daemon daemon)
     private string? _changing;
 
     public List<ModelAttachment> All { get; } = [];
+
+    /// <summary>A host connects to each node that it reaches, as soon as that knows of its export.</summary>
+    public NvmePathReport[] NvmePaths =>
+    [
+        .. from volume in daemon.Log.State.Volumes
+            where volume.Attachment?.Nvme is not null && !daemon.Host.IsOutOfReach
+            let isServed = Find(volume.Name) is { IsServed: true }
+            select new NvmePathReport(
+                volume.Name, isServed ? NvmePathState.Optimized : NvmePathState.Inaccessible, 2000),
+    ];
 
     private uint Node => daemon.Host.Id;
 
@@ -50,7 +61,7 @@ internal sealed class ModelVolumes(Daemon daemon)
         foreach (VolumeRecord volume in daemon.Log.State.Volumes)
         {
             if (volume.AttachmentOn(Node) is { } own && volume.Name != _changing &&
-                (own.Nonce != daemon.Nonce || own is { Reason: not null } or { SharedUpTo: > 0 }) &&
+                (own.Nonce != daemon.Nonce || AttachmentRules.IsGiven(own, new(Node), daemon.Nonce)) &&
                 Find(volume.Name) is null && volume.Epoch > _endedEpochs.GetValueOrDefault(volume.Id))
             {
                 Begin(volume, PeerAttachRequest.As(volume.Name, own)).IsKept = true;
@@ -123,7 +134,8 @@ internal sealed class ModelVolumes(Daemon daemon)
             await begun.Changed.Next;
         }
 
-        if (!begun.IsServed && (ended.IsCancellationRequested || begun.Stage != PrimaryStage.Reconciling))
+        if (!begun.IsServed && !NvmeRules.Continues(volume, request.Nvme, request.IsReadOnly) &&
+            (ended.IsCancellationRequested || begun.Stage != PrimaryStage.Reconciling))
         {
             await GiveUpAsync(begun, request.IsShare).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw new CommandException(ExitCode.TimedOut, $"volume {volume.Name} was not ready in time");

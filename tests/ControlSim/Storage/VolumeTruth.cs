@@ -9,6 +9,9 @@ internal sealed class VolumeTruth
     /// <summary>Whether its next writer decides what it holds: it is a clone, or has lost writes.</summary>
     public bool IsOpen { get; set; }
 
+    /// <summary>Whether its next recovery must take it that writes are lost which were not flushed.</summary>
+    public bool HasLostUnflushed { get; set; }
+
     public void Write(int block, long stamp) => Stamps[block] = stamp;
 
     public void Adopt(ModelReplica replica)

@@ -17,6 +17,7 @@ public sealed class ClusterControllerTests
     private readonly ClusterWorld _cluster = ClusterWorld.WithVolume(5);
     private readonly ControlOptions _options = new();
     private readonly ClusterController _controller;
+    private readonly Dictionary<uint, HashSet<string>> _paths = [];
     private long _nowMs = Begin;
 
     public ClusterControllerTests()
@@ -208,6 +209,20 @@ public sealed class ClusterControllerTests
         Assert.Equal(2u, taken.Command.Node);
     }
 
+    [Theory]
+    [InlineData(true, 5u)]
+    [InlineData(false, 2u)]
+    public void AnNvmeVolumeGoesToANodeThatItsHostReaches(bool isConnected, uint next)
+    {
+        _cluster.Done(new AttachVolume("v", 3, 30, _cluster.State.Volume("v")!.Epoch, 0)
+        {
+            TakesOver = true, Nvme = new("nqn.host") { MayBegin = true },
+        });
+        (_paths[2], _paths[3], _paths[5]) = ([], ["v"], isConnected ? ["v"] : []);
+        Pass(5000, 1, 2, 3, 4, 5);
+        Assert.Equal(next, ((TakeOverAction)Assert.Single(Pass(2000, 1, 2, 4, 5).Actions)).Command.Node);
+    }
+
     [Fact]
     public void ASilentNodeGetsNothing()
     {
@@ -308,6 +323,7 @@ public sealed class ClusterControllerTests
     private Heartbeat BeatOf(uint node) => new()
     {
         Node = node, Nonce = node * 10, HasDevices = true, IsPausing = false, Heard = [],
+        NvmePaths = _paths.GetValueOrDefault(node),
         Volumes = _cluster.State.Volume("v")!.Attachment?.Node == node
             ? [new HeldVolume("v", true, [0, 1, 2])] : [],
     };

@@ -49,7 +49,8 @@ public sealed class WitnessDrillTests
     public void NoScenarioGivesTheWitnessAReplicaOrAVolume() => Assert.All(
         Scenarios.All.Where(scenario => !scenario.IsRehearsal), scenario =>
         {
-            foreach (uint? named in scenario.HitsNode ? [2u, 3u] : new uint?[] { null, 2 })
+            uint?[] targets = scenario.HitsNode ? [2, 3] : [null, 2];
+            foreach (uint? named in scenario.Harm == Harm.NvmeKill ? [2] : targets)
             {
                 PeerDrillRequest order = Order(scenario.Name, s_pair, named);
                 Assert.Equal([1u, 2u], order.Roles.Replicas.Order());

@@ -30,6 +30,7 @@ internal static partial class ExplanationRules
         Verb($"qublk volume set {Name} (--failover auto|--degrade auto|--quorum [0-9]+)"),
         Verb($"qublk volume replace-replica {Name} [0-9]+( --node {Name})?"),
         Verb($"qublk volume attach {Name} --node {Name}( --ublk)?( --nbd( /[^ ]+| '[^']+')?)?( --takeover)?"),
+        Verb($"qublk volume attach {Name} --node {Name} --nvme [^ ]+ --takeover"),
         Verb($"qublk snapshot (list {Name}|rollback {Name}@{Name})"),
         Verb($"qublk standby (list|create {Name} --from ACCESS|promote {Name}( --force)?)"),
         Verb($"qublk job cancel --switch {Name}"),

@@ -134,6 +134,8 @@ internal sealed class RandomFacts(int[] choices)
         {
             Node = Among("alpha", "alpha", "beta", "nobody"), Device = Among("/dev/ublkb0", null),
             Nbd = Among(null, "nbd"), Problem = Among(null, "no driver"),
+            Nvme = Pick(4) < 3 ? null
+                : NvmeScenarios.ViewOf(Among(2000, 0), (NvmePathState)Pick(5), (NvmePathState)Pick(5)),
             OnQuorumLoss = Among<QuorumLossPolicy?>(null, QuorumLossPolicy.Suspend, QuorumLossPolicy.Error),
         },
     };

@@ -201,7 +201,7 @@ internal sealed class RealVolume : IDisposable
             Replicas = served is null ? []
                 : [NodeReplicas.ReportOf(new ReplicaName(Record.Id, replica!.Id), served)],
             Attachments = node == 1 && Peers.Volume is { } volume && Record.Attachment?.Node == node
-                ? [ServedVolume.ReportOf(Name, volume)] : [],
+                ? [WriterReport.Of(Name, volume)] : [],
         };
         return JsonSerializer.Deserialize(
             Says(node, JsonSerializer.Serialize(report, PeerJson.Default.NodeReport)),

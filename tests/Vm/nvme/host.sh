@@ -29,6 +29,10 @@ has_paths() {
         { (($1 == 0)) && [[ -z $(ls /sys/class/nvme) ]]; }
 }
 
+refusals() { dmesg | grep -c 'Connect command failed' || true; }
+
+has_refusals() { (($(refusals) >= $1)); }
+
 has_size() { [[ $(blockdev --getsize64 "$1") == $(numfmt --from=iec "$2") ]]; }
 
 # Beside the load, which checks the data: commits a block again and again, and notes when.

@@ -56,7 +56,8 @@ internal sealed class NvmeHostPort(NvmeClient client) : ILoadPort
     public bool IsLost => false;
 
     public async Task<string?> RunAsync(RequestKind kind, long offset, byte[] block, bool isFlushed) =>
-        await client.TransferAsync(kind == RequestKind.Write, offset, block, isFlushed) is not 0 and int status
+        await client.TransferAsync(kind == RequestKind.Write, offset, block, isFlushed)
+            is not 0 and int status
             ? $"NVMe status {status:x}" : null;
 
     public void Dispose()

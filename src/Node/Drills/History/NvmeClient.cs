@@ -60,9 +60,12 @@ internal sealed class NvmeClient : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await _ending.CancelAsync();
-        await _running;
-        _ending.Dispose();
+        if (!_ending.IsCancellationRequested)
+        {
+            await _ending.CancelAsync();
+            await _running;
+            _ending.Dispose();
+        }
     }
 
     private async Task KeepPathAsync(EndPoint node, int at)
@@ -86,7 +89,8 @@ internal sealed class NvmeClient : IAsyncDisposable
         (CancellationToken limit, (string subsystem, string host)) = (both.Token, _names);
         byte[] list = new byte[4096];
         await admin.OpenAsync(node, limit);
-        uint controller = await admin.RequireAsync(NvmeCall.Connect(subsystem, host, null, KeepAliveMs), limit);
+        uint controller =
+            await admin.RequireAsync(NvmeCall.Connect(subsystem, host, null, KeepAliveMs), limit);
         _ = await admin.RequireAsync(new(NvmeCall.Fabrics, 0, Configuration, Dword12: 1), limit);
         _ = await admin.RequireAsync(new(Identify, 0, NamespaceList) { Into = list }, limit);
         _ = Interlocked.CompareExchange(ref _namespace, BinaryPrimitives.ReadUInt32LittleEndian(list), 0);

@@ -84,7 +84,8 @@ internal sealed class NvmeClientQueue : IDisposable
 
     public async Task<(int Status, uint Result)> SendAsync(NvmeCall call)
     {
-        var answer = new TaskCompletionSource<(int, uint)>(TaskCreationOptions.RunContinuationsAsynchronously);
+        var answer =
+            new TaskCompletionSource<(int, uint)>(TaskCreationOptions.RunContinuationsAsynchronously);
         ushort id = (ushort)Interlocked.Increment(ref _lastId);
         _waiting[id] = (call, answer);
         await _sending.RunAsync(() => _stream!.WriteAsync(call.Encode(id)).AsTask());

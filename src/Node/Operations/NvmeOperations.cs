@@ -1,12 +1,12 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Frontend.Nvme;
-using Ublk.Node.Operations;
+using Ublk.Node.Volumes.Nvme;
 using Ublk.Uring;
 
-namespace Ublk.Node.Nvme;
+namespace Ublk.Node.Operations;
 
 /// <summary>What an operator's commands show and do for a volume that has an NVMe host.</summary>
 internal static class NvmeOperations
@@ -23,14 +23,6 @@ internal static class NvmeOperations
         MayBegin = true,
         Key = request.NvmeSecret is [_, ..] secret ? NvmeSecret.KeyOf(secret, host) : request.NvmeSecret,
     };
-
-    public static CommandException InUse(string volume) => new(ExitCode.Busy,
-        $"an NVMe host uses volume {volume}",
-        $"unmount and disconnect it first, as 'qublk volume show {volume}' says, or use --force");
-
-    public static CommandException IsOff(string? node) => new(ExitCode.Unsupported,
-        $"node {node} does not serve NVMe/TCP",
-        "set \"nvme\": \"on\" in its /etc/qublk/qublk.json, and restart its daemon");
 
     public static bool IsHostConnected(this ObservedCluster observed, VolumeRecord volume) =>
         observed.State.Nodes.Any(node => observed.NvmePathOf(volume, node.Id) is not null);
@@ -78,7 +70,8 @@ internal static class NvmeOperations
             await Task.Delay(s_lookPause, cluster.Time, cancellationToken);
         }
 
-        _ = await cluster.AskAsync(to.Id, NodeRpcs.Attach, request with { TakesOver = true }, cancellationToken);
+        _ = await cluster.AskAsync(
+            to.Id, NodeRpcs.Attach, request with { TakesOver = true }, cancellationToken);
     }
 
     private static string? ObstacleOf(ObservedCluster observed, string name, NodeRecord to)
@@ -86,10 +79,17 @@ internal static class NvmeOperations
         VolumeRecord volume = ClusterAccess.VolumeIn(observed.State, name);
         if (observed.ReportOf(to.Id) is { NvmePaths: null })
         {
-            throw IsOff(to.Name);
+            throw NvmeFrontend.IsOff(to.Name);
         }
 
-        if (WriterNeeds.ShortageOf(volume, one => observed.StatusOf(volume, one) is { IsOpen: true }) is not null)
+        // Only the operator may decide to take a volume from a node that may have its last writes.
+        if (volume.Attachment is { } now && observed.ReportOf(now.Node) is null)
+        {
+            return $"its node {observed.State.Node(now.Node)?.Name} does not answer";
+        }
+
+        if (WriterNeeds.ShortageOf(volume, one => observed.StatusOf(volume, one) is { IsOpen: true })
+            is not null)
         {
             return "a new writer would not reach enough of its replicas";
         }

@@ -1,7 +1,6 @@
-using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Nvme;
 
-namespace Ublk.ControlPlane.Nvme;
+namespace Ublk.ControlPlane.Metadata.Nvme;
 
 /// <summary>Decides when an NVMe host may go on with a volume (docs/internals/nvme.md).</summary>
 internal static class NvmeRules

@@ -1,13 +1,12 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Frontend.Nvme;
-using Ublk.Node.Volumes;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Wire.Ids;
 
-namespace Ublk.Node.Nvme;
+namespace Ublk.Node.Volumes.Nvme;
 
 /// <summary>Lends an attachment's writer to its NVMe host, or fences a host that must not go on.</summary>
 internal sealed class NvmeFrontend(VolumeServices host, AttachmentState attachment, LocalWriter local)
@@ -19,8 +18,13 @@ internal sealed class NvmeFrontend(VolumeServices host, AttachmentState attachme
     private Task? _closed;
     private bool _isOutdated;
 
-    /// <summary>Whether the attachment has ended because the host's cache may not match the volume.</summary>
-    public bool MustFence => _isOutdated || local.Target is { HasLostWrites: true };
+    public static CommandException InUse(string volume) => new(ExitCode.Busy,
+        $"an NVMe host uses volume {volume}",
+        $"unmount and disconnect it first, as 'qublk volume show {volume}' says, or use --force");
+
+    public static CommandException IsOff(string? node) => new(ExitCode.Unsupported,
+        $"node {node} does not serve NVMe/TCP",
+        "set \"nvme\": \"on\" in its /etc/qublk/qublk.json, and restart its daemon");
 
     /// <summary>
     /// Checks that no other writer has passed the host, and records that this one's writes are the host's. A
@@ -65,7 +69,7 @@ internal sealed class NvmeFrontend(VolumeServices host, AttachmentState attachme
         if (_volume is { } volume)
         {
             _closed ??= await volume.Loop.InvokeAsync(() => isForced || !volume.Subsystem.IsInUse
-                ? volume.Subsystem.CloseAsync() : throw NvmeOperations.InUse(attachment.Name));
+                ? volume.Subsystem.CloseAsync() : throw InUse(attachment.Name));
         }
     }
 
@@ -80,8 +84,17 @@ internal sealed class NvmeFrontend(VolumeServices host, AttachmentState attachme
         }
     }
 
+    /// <summary>Decides whether the host must be fenced, while the lost writer still exists.</summary>
+    public void OnLost(string why)
+    {
+        _isOutdated |= local.Target is { HasLostWrites: true };
+        attachment.Tell(_isOutdated ? "host-fenced" : "detached", _isOutdated
+            ? $"{why}; its NVMe host cannot use it until it disconnects and connects again"
+            : $"{why}; its writer on this node has ended");
+    }
+
     /// <inheritdoc cref="NvmeRules.Restart"/>
-    public async Task RestartAsync(bool fences)
+    public async Task RestartAsync()
     {
         while (true)
         {
@@ -90,8 +103,9 @@ internal sealed class NvmeFrontend(VolumeServices host, AttachmentState attachme
                 ClusterState state = await host.Metadata.ReadAsync(attachment.Ending);
                 AttachVolume? restart = NvmeRules.Restart(
                     state.VolumeWithId(attachment.Id), host.Node.Value, host.Nonce, attachment.Epochs.Last,
-                    fences);
-                if (restart is null || (await attachment.ProposeAsync(restart)).Status != CommandStatus.Conflict)
+                    _isOutdated);
+                if (restart is null ||
+                    (await attachment.ProposeAsync(restart)).Status != CommandStatus.Conflict)
                 {
                     return;
                 }
@@ -137,8 +151,12 @@ internal sealed class NvmeFrontend(VolumeServices host, AttachmentState attachme
         }
     }
 
-    // A volume that is to fail its writes without a quorum answers them.
     private bool CanAnswer() => local.Target is { HasLostWrites: false } writer &&
         (writer is { Stage: PrimaryStage.Serving, HasLease: true } ||
-            (local.OnQuorumLoss == QuorumLossPolicy.Error && writer.Stage != PrimaryStage.Ended));
+            (writer.Stage != PrimaryStage.Ended && FailsWithoutQuorum()));
+
+    // A node without a leader would not learn of a failover, and would keep the host from the new writer.
+    private bool FailsWithoutQuorum() => local.OnQuorumLoss == QuorumLossPolicy.Error &&
+        (host.Nvme.HasLeader ||
+            host.Metadata.State.Volume(attachment.Name)?.Failover == FailoverPolicy.Manual);
 }

@@ -1,7 +1,6 @@
 using System.Net;
-using Ublk.ControlPlane.Metadata;
 
-namespace Ublk.ControlPlane.Nvme;
+namespace Ublk.ControlPlane.Metadata.Nvme;
 
 /// <summary>Where hosts reach a node by NVMe/TCP.</summary>
 /// <param name="Host">An IP address without brackets, or a name.</param>
@@ -19,10 +18,13 @@ internal sealed record NvmePort(NodeRecord Node, string Host, int Port)
             if (addresses?.Of(node) is { Nvme: { } text, Address: var own } &&
                 IPEndPoint.TryParse(text, out IPEndPoint? at))
             {
-                bool isEverywhere = at.Address.Equals(IPAddress.Any) || at.Address.Equals(IPAddress.IPv6Any);
-                yield return new(
-                    node, isEverywhere ? own[..own.LastIndexOf(':')].Trim('[', ']') : $"{at.Address}", at.Port);
+                yield return new(node, HostOf(at, own), at.Port);
             }
         }
     }
+
+    /// <summary>A node that listens on all addresses is reached at the host of its own address.</summary>
+    public static string HostOf(IPEndPoint at, string own) =>
+        at.Address.Equals(IPAddress.Any) || at.Address.Equals(IPAddress.IPv6Any)
+            ? own[..own.LastIndexOf(':')].Trim('[', ']') : $"{at.Address}";
 }

@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 
-namespace Ublk.ControlPlane.Nvme;
+namespace Ublk.ControlPlane.Metadata.Nvme;
 
 /// <summary>
 /// A volume's last export over NVMe/TCP. It is in force while the attachment names its host, and outlasts a

@@ -4,13 +4,12 @@ using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Logging;
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Frontend.Nvme;
-using Ublk.Node.Volumes;
 using Ublk.Uring;
 using Ublk.Wire.Transport;
 
-namespace Ublk.Node.Nvme;
+namespace Ublk.Node.Volumes.Nvme;
 
 /// <summary>Accepts the connections of NVMe hosts, and leads each to its volume's loop.</summary>
 internal sealed partial class NvmeListener(VolumeServices host)
@@ -92,7 +91,8 @@ internal sealed partial class NvmeListener(VolumeServices host)
             {
                 await socket.DisposeAsync();
             }
-            else if (await NvmeServer.ServeAsync(socket, connect => AdmitAsync(client, connect), client.OnServed)
+            else if (await NvmeServer.ServeAsync(
+                    socket, connect => AdmitAsync(client, connect), client.OnServed)
                 is { } complaint)
             {
                 LogComplaint(host.Log, complaint);
@@ -148,18 +148,9 @@ internal sealed partial class NvmeListener(VolumeServices host)
         return admission with { Volume = (client.Volume.Subsystem, _transports[client.Volume.Loop]) };
     }
 
-    private async Task<ClusterState?> TryReadAsync()
-    {
-        using var limit = new CancellationTokenSource(s_readLimit, host.Time);
-        try
-        {
-            return await host.Metadata.ReadAsync(limit.Token);
-        }
-        catch (Exception failure) when (failure is MetadataException or OperationCanceledException)
-        {
-            return null;
-        }
-    }
+    // It waits for no election: if this daemon stopped meanwhile, the host would not notice for a minute.
+    private async Task<ClusterState?> TryReadAsync() =>
+        host.Nvme.HasLeader ? await host.TryReadAsync(s_readLimit, CancellationToken.None) : null;
 
     private Func<NvmeDiscoveryEntry[]> ListOf(string nqn)
     {
@@ -195,9 +186,14 @@ internal sealed partial class NvmeListener(VolumeServices host)
 
         public bool TryEnter(ConnectionQuota quota)
         {
+            if (!quota.TryEnter(address))
+            {
+                return false;
+            }
+
             Leave();
-            _quota = quota.TryEnter(address) ? quota : null;
-            return _quota is not null;
+            _quota = quota;
+            return true;
         }
 
         // A subsystem allows only two connections.

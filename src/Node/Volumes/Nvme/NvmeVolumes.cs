@@ -1,13 +1,12 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Nvme;
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Frontend.Nvme;
-using Ublk.Node.Volumes;
 using Ublk.Replication.Runtime;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
 
-namespace Ublk.Node.Nvme;
+namespace Ublk.Node.Volumes.Nvme;
 
 /// <summary>
 /// The subsystems of a node. Each exists while a connection or the volume's writer uses it, and keeps the
@@ -17,9 +16,12 @@ namespace Ublk.Node.Nvme;
 internal sealed class NvmeVolumes(INodeMetadata metadata, NodeLoops loops, bool isOn)
 {
     private readonly Lock _lock = new();
-    private readonly Dictionary<string, (NvmeVolume Volume, int Users)> _volumes = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (NvmeVolume Volume, int Users)> _volumes =
+        new(StringComparer.Ordinal);
 
     public bool IsOn => isOn;
+
+    public bool HasLeader => metadata.Leader is not null;
 
     /// <inheritdoc cref="NodeReport.NvmePaths"/>
     public IReadOnlyList<NvmePathReport>? Report(ReportScope? only = null)

@@ -3,7 +3,7 @@ using System.IO.Hashing;
 using System.Security.Cryptography;
 using System.Text;
 
-namespace Ublk.ControlPlane.Nvme;
+namespace Ublk.ControlPlane.Metadata.Nvme;
 
 /// <summary>
 /// A secret as 'nvme gen-dhchap-key' prints it: "DHHC-1:HASH:BASE64:". The bytes are a key and its CRC-32,
@@ -13,7 +13,8 @@ internal static class NvmeSecret
 {
     public const string Prefix = "DHHC-1";
 
-    public const string Expected = $"one line that begins with '{Prefix}:', as 'nvme gen-dhchap-key' prints it";
+    public const string Expected =
+        $"one line that begins with '{Prefix}:', as 'nvme gen-dhchap-key' prints it";
 
     /// <summary>The key that a host proves, in Base64; null if the secret is malformed.</summary>
     public static string? KeyOf(string secret, string host)

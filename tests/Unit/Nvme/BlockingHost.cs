@@ -1,0 +1,51 @@
+using System.Net;
+using System.Net.Sockets;
+using Ublk.Node.Drills.History;
+
+namespace Ublk.Tests.Unit.Nvme;
+
+/// <summary>A connection that sends prepared bytes, and reads answers of a known length.</summary>
+internal sealed class BlockingHost : IDisposable
+{
+    private readonly NetworkStream _stream;
+
+    public BlockingHost(EndPoint node)
+    {
+        var socket =
+            new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true, ReceiveTimeout = 120_000 };
+        socket.Connect(node);
+        _stream = new NetworkStream(socket, ownsSocket: true);
+    }
+
+    public byte[] Exchange(byte[] bytes, byte[] answer)
+    {
+        _stream.Write(bytes);
+        _stream.ReadExactly(answer);
+        return answer;
+    }
+
+    /// <summary>Makes this an admin queue, or a controller's I/O queue, and returns the controller.</summary>
+    public ushort Connect(string subsystem, string host, ushort? controller = null)
+    {
+        _ = Exchange(Calls.Greeting(), new byte[128]);
+        byte[] answer = Exchange(NvmeCall.Connect(subsystem, host, controller, 0).Encode(0), new byte[24]);
+        if (answer is not [.., 0, 0])
+        {
+            throw new InvalidDataException(
+                $"Connect is refused with {BitConverter.ToUInt16(answer, 22) >> 1:x}");
+        }
+
+        if (controller is null)
+        {
+            _ = Ask(Calls.Configure(1));
+        }
+
+        return BitConverter.ToUInt16(answer, 8);
+    }
+
+    /// <summary>Returns the data of a command that succeeds, or the response of one without data.</summary>
+    public byte[] Ask(NvmeCall call) => call.Into.IsEmpty ? Exchange(call.Encode(0), new byte[24])
+        : Exchange(call.Encode(0), new byte[48 + call.Into.Length])[24..^24];
+
+    public void Dispose() => _stream.Dispose();
+}
