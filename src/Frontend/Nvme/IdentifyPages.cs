@@ -34,6 +34,7 @@ internal static class IdentifyPages
         WriteUInt32LittleEndian(page[92..], (uint)(NvmeNotices.NamespaceChanged | NvmeNotices.PathChanged));
         page[111] = 1; // CNTRLTYPE
         page[260] = 0x03; // FRMW: one slot, read-only
+        page[261] |= 0x02; // LPA: there is a log of the commands and their effects
         page[342] = 10; // ANATT, for a state that is never reported
         page[343] = 0x45; // ANACAP: optimized, inaccessible, and a fixed group
         page[344] = PathGroup; // ANAGRPMAX

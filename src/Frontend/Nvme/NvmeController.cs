@@ -24,7 +24,7 @@ internal abstract class NvmeController(NvmeSession session, ushort id)
     private NvmeNotices _pending;
     private ushort? _eventRequest;
 
-    private enum Opcode : byte
+    protected enum Opcode : byte
     {
         GetLogPage = 0x02,
         Identify = 0x06,

@@ -50,18 +50,20 @@ internal sealed class NvmeRequest(int tag)
         _ => NvmeStatus.InternalError,
     };
 
+    public static BlockOperation? OperationOf(int opcode) => opcode switch
+    {
+        0x00 => BlockOperation.Flush,
+        0x01 => BlockOperation.Write,
+        0x02 => BlockOperation.Read,
+        0x08 => BlockOperation.WriteZeroes,
+        0x09 => BlockOperation.Discard,
+        _ => null,
+    };
+
     /// <summary>Returns false for an unknown command.</summary>
     public bool Begin(in NvmeCommand command)
     {
-        BlockOperation? operation = command.Opcode switch
-        {
-            0x00 => BlockOperation.Flush,
-            0x01 => BlockOperation.Write,
-            0x02 => BlockOperation.Read,
-            0x08 => BlockOperation.WriteZeroes,
-            0x09 => BlockOperation.Discard,
-            _ => null,
-        };
+        BlockOperation? operation = OperationOf(command.Opcode);
         (Command, Operation, _nextRange) = (command, operation ?? default, 0);
         return operation is not null && !command.IsFused;
     }

@@ -1,3 +1,4 @@
+using Ublk.Wire.Blocks;
 using static System.Buffers.Binary.BinaryPrimitives;
 using static Ublk.Frontend.Nvme.NvmeProtocol;
 
@@ -29,6 +30,7 @@ internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsy
         Health = 0x02,
         Firmware = 0x03,
         ChangedNamespaces = 0x04,
+        Effects = 0x05,
         Paths = 0x0c,
     }
 
@@ -135,7 +137,7 @@ internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsy
 
     protected override NvmeStatus ReadLog(in NvmeCommand command, long offset, Span<byte> part)
     {
-        Span<byte> log = stackalloc byte[64];
+        Span<byte> log = stackalloc byte[2048];
         log.Clear();
         switch ((Log)command.Dword10)
         {
@@ -147,6 +149,9 @@ internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsy
             case Log.ChangedNamespaces:
                 WriteUInt32LittleEndian(log, _namespace);
                 break;
+            case Log.Effects:
+                WriteEffectsLog(log);
+                break;
             case Log.Paths:
                 WritePathLog(log, isGroupOnly: (command.Dword10 & 0x100) != 0);
                 break;
@@ -157,6 +162,22 @@ internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsy
         log = log[(int)Math.Min(offset, log.Length)..];
         log[..Math.Min(log.Length, part.Length)].CopyTo(part);
         return NvmeStatus.Success;
+    }
+
+    // It has four bytes for each admin opcode, and then for each I/O opcode.
+    private static void WriteEffectsLog(Span<byte> log)
+    {
+        const byte Supported = 1, ChangesData = 3;
+        for (int opcode = 0; opcode <= byte.MaxValue; opcode++)
+        {
+            log[4 * opcode] = Enum.IsDefined((Opcode)opcode) ? Supported : default;
+            log[1024 + (4 * opcode)] = NvmeRequest.OperationOf(opcode) switch
+            {
+                null => 0,
+                BlockOperation.Read or BlockOperation.Flush => Supported,
+                _ => ChangesData,
+            };
+        }
     }
 
     // The log of asymmetric namespace access (ANA): a header, one group, and its one namespace.

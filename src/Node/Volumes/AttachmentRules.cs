@@ -38,6 +38,9 @@ internal static class AttachmentRules
             : throw Elsewhere(volume, state, node);
     }
 
+    /// <summary>Whether a request to one node of a sharing only ends that sharing.</summary>
+    public static bool KeepsClients(PeerAttachRequest request) => request is { TakesOver: true, Nvme: null };
+
     /// <summary>
     /// Refuses a request that is meant for another holder. A job's attachment has no users to lose.
     /// </summary>

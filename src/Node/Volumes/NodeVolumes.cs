@@ -130,7 +130,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (FindOrBegin(request.Volume) is { } there)
             {
-                bool isTaken = request.TakesOver &&
+                bool isTaken = AttachmentRules.KeepsClients(request) &&
                     await TryTakeFromPartnerAsync(request.Volume, cancellationToken);
                 return isTaken || there.IsAs(request) ? await there.ReportAsync()
                     : throw new CommandException(ExitCode.Busy,

@@ -102,7 +102,8 @@ internal sealed class ModelVolumes(Daemon daemon)
         Follow();
         if (Find(request.Volume) is { } there)
         {
-            if (request.TakesOver && there.Volume is { Sharing.Standby.Node: var standby } shared)
+            if (AttachmentRules.KeepsClients(request) &&
+                there.Volume is { Sharing.Standby.Node: var standby } shared)
             {
                 uint partner = standby == Node ? shared.Attachment!.Node : standby;
                 await ExecuteAsync(new UnshareVolume(there.Name, partner).For(there.Id));

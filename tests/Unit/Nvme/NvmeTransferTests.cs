@@ -58,6 +58,13 @@ public sealed class NvmeTransferTests : IDisposable
     }
 
     [Fact]
+    public void TheLogOfEffectsNamesTheCommandsThatChangeData()
+    {
+        byte[] log = _rig.Connect().Admin.Ask(Log(0x05, 4096)).Data;
+        Assert.Equal([1, 8, 9], Enumerable.Range(0, 256).Where(opcode => log[1024 + (4 * opcode)] == 3));
+    }
+
+    [Fact]
     public void ADiscardTakesAllOfItsRangesOrNone()
     {
         RigConnection io = _rig.Connect().Io;
