@@ -143,9 +143,8 @@ public sealed class NvmeFailoverTests
         await Task.WhenAll(cluster.Alpha.KillAsync(), cluster.Beta.KillAsync());
         await cluster.Gamma.StartAsync();
         using BlockingHost early = new(cluster.Gamma.Port());
-        Assert.EndsWith(" 181", Assert.Throws<InvalidDataException>(() => early.Connect(name, Host)).Message);
+        Assert.Equal(BlockingHost.Busy, early.TryConnect(name, Host, controller: null).Status);
         await cluster.Beta.StartAsync();
-        await cluster.Gamma.DoAsync("token", "create");
         using BlockingHost third = new(cluster.Gamma.Port());
         Assert.Equal(3, controllers.Append(third.Connect(name, Host)).Distinct().Count());
         Assert.Equal(72 << 20, SizeOn(third));

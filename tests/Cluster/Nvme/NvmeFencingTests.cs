@@ -107,6 +107,22 @@ public sealed class NvmeFencingTests
         AdminRequests.AreSame(data, (await alpha.BytesAsync("db"))[..data.Length]);
     });
 
+    [Fact]
+    public Task AnAcceptedLossFencesTheHostAndServesItAnew() => RunAsync(async cluster =>
+    {
+        string name = await cluster.Gamma.ExportAsync("db", "--node", "alpha", "--node", "gamma");
+        await using NvmeClient host = Connect(name, cluster.Nodes);
+        Assert.Equal(0, await host.WriteAsync(1, isFua: true));
+        await cluster.Gamma.KillAsync();
+        await cluster.Alpha.DoAsync("token", "create");
+        await cluster.Alpha.DoAsync(
+            "volume", "accept-loss", "db", "--keep", "alpha", "--is-off", "gamma", "--yes");
+        Assert.Equal(IoError, await host.WriteAsync(2));
+        await host.DisposeAsync();
+        await using NvmeClient anew = Connect(name, cluster.Nodes);
+        Assert.Equal(1, await anew.ReadAsync());
+    });
+
     private static async Task LosePowerAsync(TestCluster cluster, bool failsOver)
     {
         await cluster.CutPowerAsync(Beta);

@@ -5,17 +5,11 @@ using Ublk.Node.Drills.History;
 namespace Ublk.Tests.Unit.Nvme;
 
 /// <summary>A connection that sends prepared bytes, and reads answers of a known length.</summary>
-internal sealed class BlockingHost : IDisposable
+internal sealed class BlockingHost(EndPoint node) : IDisposable
 {
-    private readonly NetworkStream _stream;
+    public const int Busy = 0x181;
 
-    public BlockingHost(EndPoint node)
-    {
-        var socket =
-            new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true, ReceiveTimeout = 120_000 };
-        socket.Connect(node);
-        _stream = new NetworkStream(socket, ownsSocket: true);
-    }
+    private NetworkStream _stream = Dial(node);
 
     public byte[] Exchange(byte[] bytes, byte[] answer)
     {
@@ -27,12 +21,19 @@ internal sealed class BlockingHost : IDisposable
     /// <summary>Makes this an admin queue, or a controller's I/O queue, and returns the controller.</summary>
     public ushort Connect(string subsystem, string host, ushort? controller = null)
     {
-        _ = Exchange(Calls.Greeting(), new byte[128]);
-        byte[] answer = Exchange(NvmeCall.Connect(subsystem, host, controller, 0).Encode(0), new byte[24]);
-        if (answer is not [.., 0, 0])
+        (int status, ushort given) = TryConnect(subsystem, host, controller);
+        for (int attempt = 0; status == Busy && attempt < 600; attempt++)
         {
-            throw new InvalidDataException(
-                $"Connect is refused with {BitConverter.ToUInt16(answer, 22) >> 1:x}");
+            // A node is busy during an election, and a real host tries again too.
+            _stream.Dispose();
+            Thread.Sleep(100);
+            _stream = Dial(node);
+            (status, given) = TryConnect(subsystem, host, controller);
+        }
+
+        if (status != 0)
+        {
+            throw new InvalidDataException($"Connect is refused with {status:x}");
         }
 
         if (controller is null)
@@ -40,7 +41,14 @@ internal sealed class BlockingHost : IDisposable
             _ = Ask(Calls.Configure(1));
         }
 
-        return BitConverter.ToUInt16(answer, 8);
+        return given;
+    }
+
+    public (int Status, ushort Controller) TryConnect(string subsystem, string host, ushort? controller)
+    {
+        _ = Exchange(Calls.Greeting(), new byte[128]);
+        byte[] answer = Exchange(NvmeCall.Connect(subsystem, host, controller, 0).Encode(0), new byte[24]);
+        return (BitConverter.ToUInt16(answer, 22) >> 1, BitConverter.ToUInt16(answer, 8));
     }
 
     /// <summary>Returns the data of a command that succeeds, or the response of one without data.</summary>
@@ -48,4 +56,12 @@ internal sealed class BlockingHost : IDisposable
         : Exchange(call.Encode(0), new byte[48 + call.Into.Length])[24..^24];
 
     public void Dispose() => _stream.Dispose();
+
+    private static NetworkStream Dial(EndPoint node)
+    {
+        var socket =
+            new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true, ReceiveTimeout = 120_000 };
+        socket.Connect(node);
+        return new NetworkStream(socket, ownsSocket: true);
+    }
 }

@@ -23,9 +23,9 @@ device_of() {
     return 1
 }
 
-# has_paths COUNT: there are so many controllers, and all are connected.
+# has_paths COUNT [STATE]: there are so many controllers, and all are connected, or in that state.
 has_paths() {
-    [[ $(cat /sys/class/nvme/*/state 2>/dev/null | sort | uniq -c | xargs) == "$1 live" ]] ||
+    [[ $(cat /sys/class/nvme/*/state 2>/dev/null | sort | uniq -c | xargs) == "$1 ${2:-live}" ]] ||
         { (($1 == 0)) && [[ -z $(ls /sys/class/nvme) ]]; }
 }
 
