@@ -9,7 +9,7 @@ public sealed class AdminConsentTests
     public static TheoryData<string, string, string> Verbs => new()
     {
         { "volume delete web", "web", "delete web" },
-        { "volume detach web --force", "web", "detach web {'isForced':true}" },
+        { "volume detach web --force", "web", "volume web; detach web {'isForced':true}" },
         { "volume attach web --takeover", "web", "attach web {'ublk':true,'takesOver':true}" },
         { "volume remove-replica web 3", "web", "give up web 3 {'writeQuorum':0}" },
         { "node remove b", "b", "remove b; nodes; status" },
