@@ -174,11 +174,15 @@ internal static class AttachmentCauses
     {
         if (s.Phase == VolumePhase.NotRunning)
         {
+            // A detach is refused while an NVMe host waits at the other nodes.
+            string mend = s.Facts.Record.Attachment is { Nvme: not null } now
+                ? $"{OperatorCommand.TakeOver(s.Volume, s.AttachedNode!, now)} serves it again"
+                : $"{OperatorCommand.Detach(s.Volume)} ends the attachment";
             yield return Findings.Of(FindingCode.NotRunning, Severity.Critical,
                 $"volume {s.Volume} is attached to node {s.AttachedNode}, whose daemon answers but does " +
                 "not serve it: the daemon has restarted and not resumed the volume yet, or failed to start " +
                 "it. I/O waits. Check the daemon's log on that node. If an attach or a detach has failed " +
-                $"half way, {OperatorCommand.Detach(s.Volume)} ends the attachment.",
+                $"half way, {mend}.",
                 OperatorCommand.Journal(s.AttachedNode!));
         }
     }

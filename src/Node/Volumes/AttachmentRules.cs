@@ -30,7 +30,7 @@ internal static class AttachmentRules
             throw new CommandException(ExitCode.Busy,
                 $"with these options, the NVMe host of volume {volume.Name} would lose its disk",
                 $"take it over with only --nvme {ShellWord.Quote(host)}" +
-                $"{(isReadOnly ? " --read-only" : "")}, or detach it first");
+                $"{(isReadOnly ? " --read-only" : "")}, or first detach it with --force");
         }
 
         bool isHere = volume.Attachment is { } now && now.Node == node.Value && now.Nonce == nonce;
