@@ -31,9 +31,7 @@ internal static class NvmeVerbs
         return step.ChangeAsync(
             VolumeApi.AttachVolume.For(volume),
             new() { Node = step.Node.Name, Nvme = host, TakesOver = takesOver },
-            now => now.Attachment?.Nvme == host &&
-                (now.Attachment.Node == step.Node.Id ||
-                    step.Cluster.State.Node(now.Attachment.Node)?.Name == step.Node.Name));
+            now => step.AttachmentOnNode(now)?.Nvme == host);
     }
 
     // It stays broken, so that the cluster has to act.

@@ -102,6 +102,11 @@ internal sealed class Step(Cluster cluster, int seed)
         Endpoint<TRequest, TReply> endpoint, TRequest request, Func<ClusterState, bool> isDone) =>
         AchieveAsync(endpoint, request, state => state.Node(Node.Id)?.Name != Node.Name || isDone(state));
 
+    /// <summary>A volume's attachment on its node, or on a replacement that has taken the name.</summary>
+    public AttachmentRecord? AttachmentOnNode(VolumeRecord volume) => Cluster.State.Nodes
+        .Where(node => node.Name == Node.Name).Prepend(Node)
+        .Select(node => volume.AttachmentOn(node.Id)).FirstOrDefault(found => found is not null);
+
     /// <summary>Returns false after a refusal.</summary>
     public async Task<bool> TryAsync(Func<Step, Task> work)
     {

@@ -12,7 +12,7 @@ internal static class VolumeVerbs
             now => !IsUsed(now) || now.Epoch != step.Volume.Epoch)),
         new("move", 2, step => step.ChangeAsync(
             VolumeApi.MoveVolume.For(step.Prefer(IsUsed)), new(step.Node.Name),
-            now => now.AttachmentOn(step.Node.Id) is not null)),
+            now => step.AttachmentOnNode(now) is not null)),
         new("share", 1, ShareAsync),
     ];
 
@@ -92,7 +92,7 @@ internal static class VolumeVerbs
     public static Task AttachAsync(Step step, string volume, bool takesOver) => step.ChangeAsync(
         VolumeApi.AttachVolume.For(volume),
         new() { Node = step.Node.Name, Ublk = true, TakesOver = takesOver },
-        now => now.AttachmentOn(step.Node.Id) is { IsDevice: true });
+        now => step.AttachmentOnNode(now) is { IsDevice: true });
 
     public static Task SetAsync(Step step, VolumeSettings settings) =>
         step.CallAsync(VolumeApi.SetVolume.For(step.Name), settings);
@@ -154,7 +154,7 @@ internal static class VolumeVerbs
     {
         await step.ChangeAsync(
             VolumeApi.ShareVolume.For(step.Prefer(IsUsed)), new(step.Node.Name),
-            now => now.AttachmentOn(step.Node.Id) is not null);
+            now => step.AttachmentOnNode(now) is not null);
         await step.World.Time.DelayAsync(step.Random.Next(5000));
         Host leaving =
             step.Cluster.HostOf(
