@@ -56,7 +56,7 @@ public sealed class WitnessFindingTests
         TestContext.Current.TestOutputHelper?.WriteLine(text);
     }
 
-    private static async Task TheLeaderExportsAsync(TestNode[] nodes, params string[] lines)
+    internal static async Task TheLeaderExportsAsync(TestNode[] nodes, params string[] lines)
     {
         using var web = new HttpClient(new SocketsHttpHandler { UseProxy = false });
         await Wait.UntilAsync(

@@ -131,9 +131,10 @@ public sealed class MetricsTests : IDisposable
                 series.ContainsKey("qublk_volume_spare_replicas{volume=db}"));
         }
 
-        // Only a cluster with a witness has these two.
+        // Only a cluster with a witness or an NVMe host has these.
         Assert.All(
-            MetricCatalog.All.Except([MetricCatalog.ExcludedReplicas, MetricCatalog.Witness]),
+            MetricCatalog.All.Except(
+                [MetricCatalog.ExcludedReplicas, MetricCatalog.Witness, MetricCatalog.NvmePath]),
             metric => Assert.Contains($"# TYPE {metric.Name} ", all));
     }
 

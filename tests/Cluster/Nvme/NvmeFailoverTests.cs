@@ -150,6 +150,16 @@ public sealed class NvmeFailoverTests
         Assert.Equal(72 << 20, SizeOn(third));
     });
 
+    [Fact]
+    public async Task TheMetricsHaveTheStateOfAPath()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            nodes: 1, set: node => (node.Settings["nvme"], node.Settings["web"]) = ("on", node.Address));
+        await using NvmeClient host = Connect(await cluster.Alpha.ExportAsync("db"), cluster.Alpha);
+        await WitnessFindingTests.TheLeaderExportsAsync(
+            [cluster.Alpha], "qublk_nvme_path{volume=\"db\",node=\"alpha\",state=\"optimized\"} 1");
+    }
+
     private static long SizeOn(BlockingHost path) =>
         4096 * BitConverter.ToInt64(path.Ask(Calls.Identify(0, 1)));
 }
