@@ -208,8 +208,11 @@ internal sealed class TestNode : IMetadataPeers
     Task<ViewReply> IMetadataPeers.WatchAsync(
         string address, ulong revision, StateMark? known, CancellationToken cancellationToken) =>
         AskAsync(address, "watch", async (_, metadata) =>
-            OnReply(await metadata.ReplyAsync(revision, known, s_longPoll, cancellationToken)))
-            .WaitAsync(cancellationToken);
+        {
+            // The hook is read after the wait, because a test may set it while a watch is open.
+            ViewReply reply = await metadata.ReplyAsync(revision, known, s_longPoll, cancellationToken);
+            return OnReply(reply);
+        }).WaitAsync(cancellationToken);
 
     Task<ulong> IMetadataPeers.BarrierAsync(
         string address, bool isRelayed, CancellationToken cancellationToken) =>
