@@ -17,7 +17,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
     private static readonly Mistake[] s_unseen =
     [
         Mistake.HoleOfSourceTrusted, Mistake.HoleNotSynced, Mistake.HoleNotCommitted, Mistake.HoleHidesWrite,
-        Mistake.ScrubTrustsOneHole,
+        Mistake.ScrubTrustsOneHole, Mistake.LossBeforeFence,
         Mistake.FollowerForgets, Mistake.FollowerStaysVoided, Mistake.UnsyncedIntentsSpared,
         Mistake.SecondOutageWaits, Mistake.RejoinedVoidCounts,
         Mistake.BacklogSentAtOnce, Mistake.BacklogOvertaken, Mistake.BacklogOutlivesSession,

@@ -108,6 +108,9 @@ internal sealed partial record SimulationOptions
     /// </summary>
     public bool IsThin => Seed > 1_000_000 && Seed % 11 < 4;
 
+    /// <summary>Whether the host must be fenced before a recovery loses its writes, as over NVMe.</summary>
+    public bool HasRemoteHost => Seed > 1_000_000 && Seed % 13 < 3 && Kind == HistoryKind.Mixed;
+
     /// <summary>Operations of the write window.</summary>
     public int WindowOperations { get; init; } = 256;
 

@@ -342,6 +342,8 @@ internal enum Mistake
     ScrubTrustsOneHole,
     /// <summary>A host goes on although acknowledged writes are lost. Breaks rule 25.</summary>
     LossNotTold,
+    /// <summary>A recovery loses a remote host's writes before that is fenced. Breaks rule 25.</summary>
+    LossBeforeFence,
     /// <summary>Any file with the image's name is taken for the image. Breaks the image's stamp.</summary>
     ImageNotChecked,
     /// <summary>A sample counts although its region has changed. Breaks the image's stamp.</summary>

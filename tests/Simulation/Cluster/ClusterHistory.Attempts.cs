@@ -18,6 +18,7 @@ internal sealed partial class ClusterHistory
             Configuration = record.Configuration,
             Members = record.Members,
             GivenUp = record.GivenUp,
+            MustKeep = _options.HasRemoteHost && !_isHostFenced ? KeptWrites.All.Through : default,
             Local = local?.Place ?? -1,
             SizeBytes = record.SizeBytes,
             BlockBytes = _options.BlockBytes,

@@ -11,6 +11,7 @@ internal sealed partial class ClusterHistory
 {
     private readonly List<PrimaryHost> _retired = [];
     private PrimaryHost? _newestWriter;
+    private bool _isHostFenced;
 
     /// <summary>How often the host was told that it may have lost writes.</summary>
     public int LossesTold { get; private set; }
@@ -24,6 +25,7 @@ internal sealed partial class ClusterHistory
             _newestWriter = next;
             isTold = former is not null && !AreWritesKept(former, next);
             _retired.Clear();
+            _isHostFenced = false;
         }
 
         LossesTold += isTold ? 1 : 0;
@@ -35,8 +37,9 @@ internal sealed partial class ClusterHistory
         }
     }
 
+    // A remote host hears nothing from an attempt before its fence, so that must leave the signs of a loss.
     private bool AreWritesKept(PrimaryHost former, PrimaryHost next) => _retired.Concat(_primaries)
-        .Where(attempt => attempt.Options.Epoch > former.Options.Epoch)
+        .Where(attempt => attempt.Options.Epoch > former.Options.Epoch && attempt.Options.MustKeep == default)
         .All(attempt => attempt.Machine.Kept.Includes(
             attempt == next && IsRestart(former, next) ? (HistoryPoint?)null : former.Machine.Unflushed));
 

@@ -293,6 +293,7 @@ internal sealed partial class ClusterHistory
                 break;
             case PrimaryStage.Failed or PrimaryStage.Ended:
                 bool wasWriter = _writer == primary;
+                _isHostFenced |= !primary.Machine.Kept.Includes(primary.Options.MustKeep);
                 _epoch = Math.Max(_epoch, primary.Machine.HigherEpoch.Value);
                 Retire(primary);
                 if (wasWriter || _writer is null)

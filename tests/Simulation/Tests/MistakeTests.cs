@@ -68,6 +68,10 @@ public sealed class MistakeTests : IDisposable
     public void AMistakeAboutHotRegionsIsSeen() =>
         Assert.NotEqual(0ul, _search.Find(Mistake.UnsyncedIntentsSpared, 20 * Seeds, first: 350).Seed);
 
+    [Fact]
+    public void AMistakeAboutARemoteHostIsSeen() =>
+        Assert.NotEqual(0ul, _search.Find(Mistake.LossBeforeFence, 5 * Seeds, first: 1_000_001).Seed);
+
     // Only seeds above a million are thin.
     [Theory]
     [InlineData(nameof(Mistake.HoleOfSourceTrusted))]
