@@ -1,6 +1,8 @@
 using System.Diagnostics;
 using System.Globalization;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Findings;
+using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;
@@ -131,6 +133,37 @@ public sealed class FailoverTests
             Assert.InRange(Stopwatch.GetElapsedTime(start), TimeSpan.FromSeconds(45), TimeSpan.MaxValue);
             await load.FinishAsync();
             await cluster.DetachAndCompareAsync(host, "db");
+        });
+    }
+
+    [Fact]
+    public async Task AVolumeIsNotShownAsServedBeforeItsExportHasStarted()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode alpha = cluster.Alpha;
+            string hook = alpha.Settings["hook"] = $"{alpha.Log}.hook";
+            await File.WriteAllTextAsync(
+                hook, "#!/bin/sh\n[ $1 = stop ] || touch $0.hold\n" +
+                "while [ $1 = stop -a -e $0.hold ]; do sleep 0.1; done\n");
+            File.SetUnixFileMode(hook, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+            await alpha.TerminateAsync();
+            await alpha.StartAsync();
+            await alpha.CreateAsync("db");
+            await alpha.DoAsync("volume", "attach", "db", "--nbd");
+            _ = await alpha.FillAsync("db", 1, seed: 1);
+            await Wait.UntilAsync(() => File.Exists($"{hook}.hold"), "the hook has not run");
+
+            // Without this record the volume's users count as outdated, so the hook must stop them first.
+            await alpha.KillAsync();
+            File.Delete(Path.Combine(alpha.Run, "volumes", "db.server"));
+            alpha.Launch();
+            await alpha.UntilLoggedAsync("volume db: outdated:");
+            await alpha.ReadyAsync();
+            Assert.Contains("\"starting\"", (await alpha.DoAsync("volume", "show", "db", "--json")).Output);
+            File.Delete($"{hook}.hold");
+            await TestCluster.UntilServedAsync(alpha, "db", alpha);
         });
     }
 

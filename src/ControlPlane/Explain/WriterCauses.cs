@@ -117,7 +117,7 @@ internal static class WriterCauses
                 PrimaryStage.Comparing => "is comparing the replicas of volume {0}",
                 PrimaryStage.Reconciling => "is reconciling the writes to volume {0} that were in flight " +
                     "when its last writer ended",
-                PrimaryStage.Starting => "is recording the start of epoch {1} on the replicas of volume {0}",
+                PrimaryStage.Starting => "is starting epoch {1} of volume {0} on its replicas and frontends",
                 _ => "is starting volume {0}, at a stage that only its newer release knows",
             };
             yield return Findings.Of(FindingCode.Reconciling, Severity.Warning,

@@ -58,8 +58,7 @@ internal sealed partial class ServedVolume
         await Task.Delay(s_releasePause, _host.Time);
         _following = ResumeServingAsync();
         _ = await Polling.AskAsync(
-            () => Task.FromResult(IsServed || _following.IsCompleted), isOver => !isOver,
-            s_serveLimit, _host.Time);
+            () => IsServed || _following.IsCompleted, isOver => !isOver, s_serveLimit, _host.Time);
     }
 
     private async Task<bool> IsReadyAsync(ClusterVolumeTarget writer) =>
@@ -154,6 +153,7 @@ internal sealed partial class ServedVolume
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
+            _hasStartFailed = true;
             _attachment.Tell(
                 "resume-failed", $"volume {Name} is served, but its device or NBD export did not start: " +
                 $"{failure.Message}; detach it and attach it again: qublk volume detach {Name} --force");
@@ -187,6 +187,7 @@ internal sealed partial class ServedVolume
             }
             catch (Exception failure) when (ExitCodes.Of(failure) is not null)
             {
+                _hasStartFailed = true;
                 _attachment.Tell(
                     "resume-failed", $"volume {Name} is shared with this node, but its device or NBD " +
                     $"export did not start: {failure.Message}; see 'qublk volume explain {Name}'");
@@ -332,6 +333,9 @@ internal sealed partial class ServedVolume
         await EndAsync(isForced: true);
         await _frontends.DropAsync();
         await _host.Hook.StopAsync(Name);
-        await (_nvme?.RestartAsync() ?? Task.CompletedTask);
+        if (_nvme is not null)
+        {
+            await _nvme.RestartAsync();
+        }
     }
 }

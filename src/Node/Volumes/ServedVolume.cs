@@ -32,6 +32,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
     private Task _standbyStart = Task.CompletedTask;
     private long _filledBytes;
     private bool _isResumed;
+    private bool _hasStartFailed;
     private bool _isHookDue;
 
     private ServedVolume(VolumeServices host, PeerAttachRequest peerRequest, string id)
@@ -197,7 +198,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
             Stage = report.Stage switch
             {
                 _ when _attachment.Loss is not null => PrimaryStage.Ended,
-                PrimaryStage.Serving when HasNvmeHost && !IsServed => PrimaryStage.Starting,
+                PrimaryStage.Serving when !IsServed && !_hasStartFailed => PrimaryStage.Starting,
                 var stage => stage,
             },
             Problem = _attachment.Loss ?? report.Problem,
