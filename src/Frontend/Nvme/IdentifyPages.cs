@@ -20,6 +20,7 @@ internal static class IdentifyPages
 {
     public const int Bytes = 4096;
     public const byte PathGroup = 1;
+    public const byte EndedGroup = 2;
 
     public static void DiscoveryController(Span<byte> page, ushort id)
     {
@@ -36,13 +37,13 @@ internal static class IdentifyPages
         page[260] = 0x03; // FRMW: one slot, read-only
         page[261] |= 0x02; // LPA: there is a log of the commands and their effects
         page[342] = 10; // ANATT, for a state that is never reported
-        page[343] = 0x45; // ANACAP: optimized, inaccessible, and a fixed group
-        page[344] = PathGroup; // ANAGRPMAX
-        page[348] = 1; // NANAGRPID
+        page[343] = 0x05; // ANACAP: optimized and inaccessible
+        page[344] = EndedGroup; // ANAGRPMAX
+        page[348] = 2; // NANAGRPID
         WriteUInt32LittleEndian(page[516..], MaxNamespace); // NN
         page[520] = 0x0c; // ONCS: Dataset Management and Write Zeroes
         page[525] = (byte)(export.Limits.HasVolatileCache ? 5 : 4); // VWC; a flush must name its namespace
-        page[540] = 1; // MNAN
+        page[540] = 2; // MNAN: the namespace in force, and an ended one
         WriteInt32LittleEndian(page[1792..], (NvmeCommand.Bytes + MaxInlineBytes) / 16); // IOCCSZ
         page[1796] = 1; // IORCSZ
         page[1803] = 1; // MSDBD
@@ -74,6 +75,19 @@ internal static class IdentifyPages
         page[92] = PathGroup; // ANAGRPID
         page[99] = (byte)(limits.IsReadOnly ? 1 : 0); // NSATTR
         page[130] = (byte)int.Log2(limits.LogicalBlockBytes); // LBADS
+    }
+
+    public static void NamespaceList(Span<byte> page, uint after, params Span<uint> ids)
+    {
+        ids.Sort();
+        foreach (uint id in ids)
+        {
+            if (id > after)
+            {
+                WriteUInt32LittleEndian(page, id);
+                page = page[4..];
+            }
+        }
     }
 
     public static void NamespaceNames(Span<byte> page, Guid id)

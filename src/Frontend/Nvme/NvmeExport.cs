@@ -11,7 +11,11 @@ namespace Ublk.Frontend.Nvme;
 /// <param name="Namespace">The namespace ID. It changes when the host must not go on with what it knows.
 /// </param>
 public sealed record NvmeExport(
-    Guid Id, string Serial, string Host, string? Key, BlockLimits Limits, uint Namespace, long SizeBytes);
+    Guid Id, string Serial, string Host, string? Key, BlockLimits Limits, uint Namespace, long SizeBytes)
+{
+    /// <summary>An ended namespace ID that a returning host may still use; 0 for none.</summary>
+    public uint FencedNamespace { get; init; }
+}
 
 /// <summary>What a node knows of a volume. Asked on the volume's loop, and must not block.</summary>
 public interface INvmeVolume

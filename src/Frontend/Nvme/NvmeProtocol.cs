@@ -41,6 +41,7 @@ internal enum PduError : byte
 internal enum NvmeStatus : ushort
 {
     Success = 0,
+    NamespaceNotReady = 0x082,
     ControllerBusy = 0x181,
     AuthenticationRequired = 0x191,
     PathInaccessible = 0x302,

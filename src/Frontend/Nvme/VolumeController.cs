@@ -8,19 +8,24 @@ namespace Ublk.Frontend.Nvme;
 internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsystem subsystem)
     : NvmeController(session, id)
 {
-    // Linux holds the requests for a namespace that has vanished as long as a dead node may still have it. So
-    // an ended namespace stays for a while, to attract them and fail them; and for good if the host writes.
+    // A host may have booted just before its namespace ended. If it writes nothing for so long, the ended
+    // namespace vanishes, and Linux takes the new one.
     private const long EndedNamespaceNs = 10 * SecondNs;
 
     // Linux disables each path whose size differs from the one that it has read last, which may be a late
     // answer of another node. So a notice is repeated, with pauses that double up to this one.
     private const long LastPauseNs = 32 * SecondNs;
 
-    private uint _namespace = subsystem.Export!.Namespace;
+    // Linux holds the requests for a namespace that has vanished as long as a dead node may still have it. So
+    // an ended one is listed as accessible, to attract them and fail them. It is 0 if there is none.
+    private uint _ended = subsystem.Export!.FencedNamespace;
+    private uint _namespace = subsystem.Export.Namespace;
     private long _sizeBytes = subsystem.SizeBytes;
     private long? _endedAtNs;
-    private long _noticeAtNs = long.MaxValue;
-    private long _pauseNs;
+
+    // Linux ignores the new namespace while another path has the ended one, so it is told to look again.
+    private long _noticeAtNs = subsystem.Export.FencedNamespace == 0 ? long.MaxValue : 0;
+    private long _pauseNs = SecondNs;
     private ulong _pathChanges;
     private bool _isFenced;
 
@@ -39,19 +44,19 @@ internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsy
     public NvmeSession? IoSession { get; set; }
 
     public NvmePath? Path =>
-        IoSession is null ? null : new(subsystem.IsOptimized && !HasEndedNamespace, _isFenced, KeepAliveMs);
+        IoSession is null ? null : new(subsystem.IsOptimized && _endedAtNs is null, _isFenced, KeepAliveMs);
 
     protected override bool IsFlushing => subsystem.IsFlushing;
-
-    private bool HasEndedNamespace => _namespace != subsystem.Export?.Namespace;
 
     /// <summary>Whether an I/O command may go to the writer now.</summary>
     public NvmeStatus Admit(uint namespaceId, bool isRead)
     {
         if (namespaceId != subsystem.Export!.Namespace)
         {
+            bool isListedForGood = namespaceId == _ended && _endedAtNs is null;
+            _isFenced |= !isRead || isListedForGood;
+
             // Linux takes "invalid namespace" for "not supported", with which an fsync succeeds.
-            _isFenced |= !isRead;
             return NvmeStatus.InternalError;
         }
 
@@ -69,15 +74,18 @@ internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsy
 
     public void OnTick(long nowNs)
     {
-        if (HasEndedNamespace && _endedAtNs is null)
+        if (subsystem.Export is { } export && _namespace != export.Namespace)
         {
-            _endedAtNs = nowNs;
+            // A host that still has an ended namespace has not taken the one after it.
+            bool hasEnded = _endedAtNs is not null || (_isFenced && _ended != 0);
+            (_ended, _endedAtNs) = (hasEnded ? _ended : _namespace, nowNs);
+            _namespace = export.Namespace;
             OnPathChanged();
         }
 
         if (nowNs - _endedAtNs > EndedNamespaceNs && !_isFenced)
         {
-            (_namespace, _endedAtNs) = (subsystem.Export!.Namespace, null);
+            (_ended, _endedAtNs) = (0, null);
             (_noticeAtNs, _pauseNs) = (nowNs, SecondNs);
             OnPathChanged();
         }
@@ -114,8 +122,11 @@ internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsy
                 IdentifyPages.CommandLimits(page, export.Limits);
                 break;
             case IdentifyKind.NamespaceList:
-                WriteUInt32LittleEndian(page, namespaceId < _namespace ? _namespace : 0);
+                IdentifyPages.NamespaceList(page, after: namespaceId, _namespace, _ended);
                 break;
+            case IdentifyKind.Namespace or IdentifyKind.NamespaceNames
+                when _ended != 0 && namespaceId == _ended:
+                return NvmeStatus.NamespaceNotReady; // Linux keeps its disk for it, but makes no new one.
             case IdentifyKind.Namespace when namespaceId != _namespace:
                 break; // Zeros say that it does not exist.
             case IdentifyKind.Namespace when !subsystem.KnowsSize:
@@ -180,19 +191,29 @@ internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsy
         }
     }
 
-    // The log of asymmetric namespace access (ANA): a header, one group, and its one namespace.
+    // The log of asymmetric namespace access (ANA): a header, and a group for each namespace.
     private void WritePathLog(Span<byte> log, bool isGroupOnly)
     {
         const byte Optimized = 1, Inaccessible = 3;
         WriteUInt64LittleEndian(log, _pathChanges);
-        log[8] = 1;
-        log[16] = IdentifyPages.PathGroup;
-        WriteUInt64LittleEndian(log[24..], _pathChanges + 1);
-        log[32] = subsystem.IsOptimized || HasEndedNamespace ? Optimized : Inaccessible;
-        if (!isGroupOnly)
+        AddGroup(log, IdentifyPages.PathGroup, _namespace, subsystem.IsOptimized ? Optimized : Inaccessible);
+        if (_ended != 0)
         {
-            log[20] = 1;
-            WriteUInt32LittleEndian(log[48..], _namespace);
+            AddGroup(log, IdentifyPages.EndedGroup, _ended, Optimized);
+        }
+
+        void AddGroup(Span<byte> log, byte groupId, uint namespaceId, byte state)
+        {
+            int index = log[8]++;
+            Span<byte> group = log[(16 + (index * (isGroupOnly ? 32 : 36)))..];
+            group[0] = groupId;
+            WriteUInt64LittleEndian(group[8..], _pathChanges + 1);
+            group[16] = state;
+            if (!isGroupOnly)
+            {
+                group[4] = 1;
+                WriteUInt32LittleEndian(group[32..], namespaceId);
+            }
         }
     }
 }

@@ -126,7 +126,7 @@ public sealed class NvmePathTests : IDisposable
         _rig.Export = _rig.Export! with { Namespace = Namespace + 1 };
         _rig.Pass(0.5);
         Assert.Equal(PathNotice, admin.Ask(RequestEvent).Result);
-        Assert.True(IsOptimized(admin));
+        IsListedAsEnded(admin);
         _rig.Open();
         Assert.Equal(
             NvmeStatus.InternalError, io.Ask(writes ? WriteOf(1) : Read(Namespace, 0, 512)).Status);
@@ -134,6 +134,30 @@ public sealed class NvmePathTests : IDisposable
         Assert.Equal(writes ? Namespace : Namespace + 1, admin.Ask(Identify(2)).Data[0]);
         Assert.Equal(writes, _rig.Subsystem.Path!.IsFenced);
         Assert.Equal(NvmeStatus.InternalError, _rig.Connect().Io.Ask(WriteOf(1)).Status);
+        Assert.Equal(0, _rig.Disk.SubmitCount);
+    }
+
+    [Theory]
+    [InlineData(Namespace - 1)]
+    [InlineData(Namespace + 1)]
+    public void AHostThatReturnsAfterAFenceKeepsItsFailingNamespace(uint next)
+    {
+        _rig.Export = _rig.Export! with { Namespace = next, FencedNamespace = Namespace };
+        _rig.Open();
+        (RigConnection admin, RigConnection io) = _rig.Connect();
+        _rig.Pass(60);
+        Assert.Equal(NamespaceNotice, admin.Ask(RequestEvent).Result);
+        IsListedAsEnded(admin);
+        byte[] list = admin.Ask(Identify(2)).Data;
+        Assert.Equal((Math.Min(next, Namespace), Math.Max(next, Namespace)), (list[0], list[4]));
+        Assert.Equal(NvmeStatus.Success, admin.Ask(Identify(3, next)).Status);
+        Assert.Equal(NvmeStatus.InternalError, io.Ask(Read(Namespace, 0, 512)).Status);
+        _rig.Pass(0.5);
+        Assert.True(_rig.Subsystem.Path!.IsFenced);
+
+        _rig.Export = _rig.Export with { Namespace = 100, FencedNamespace = next };
+        _rig.Pass(60);
+        IsListedAsEnded(admin);
         Assert.Equal(0, _rig.Disk.SubmitCount);
     }
 
@@ -219,4 +243,12 @@ public sealed class NvmePathTests : IDisposable
     private static NvmeCall WriteOf(byte value) => Write(Namespace, 0, [value, .. new byte[511]]);
 
     private static bool IsOptimized(RigConnection admin) => admin.Ask(Log(0x0c, 52)).Data[32] == 1;
+
+    private static void IsListedAsEnded(RigConnection admin)
+    {
+        const int Optimized = 1, SecondGroup = 52;
+        byte[] log = admin.Ask(Log(0x0c, 88)).Data;
+        Assert.Equal((2, Optimized, Namespace), (log[8], log[SecondGroup + 16], log[SecondGroup + 32]));
+        Assert.Equal(NvmeStatus.NamespaceNotReady, admin.Ask(Identify(3, Namespace)).Status);
+    }
 }

@@ -22,6 +22,9 @@ internal sealed record NvmeRecord(string Host, uint Namespace, long SizeBytes)
 
     /// <summary>Writes up to this epoch are no news to the host; 0 until the namespace is served.</summary>
     public ulong Epoch { get; init; }
+
+    /// <summary>The last namespace of this export that was served and then fenced; null for none.</summary>
+    public uint? FencedNamespace { get; init; }
 }
 
 /// <summary>What an attach does to a volume's export. By default it continues the one in force.</summary>

@@ -22,6 +22,13 @@ internal static class NvmeRules
         volume.NvmeExport() is { } now && now.Host == order?.Host && now.Key == KeyOf(volume, order) &&
         volume.Attachment!.IsReadOnly == isReadOnly;
 
+    /// <summary>The names of the volumes that ask this one's host for another secret.</summary>
+    public static IEnumerable<string> WithOtherKey(ClusterState state, VolumeRecord volume) =>
+        volume.NvmeExport() is not { Key: not null } own ? [] :
+            from other in state.Volumes
+            where other.NvmeExport() is { Key: { } key, Host: var host } && host == own.Host && key != own.Key
+            select other.Name;
+
     /// <summary>Why a late or malformed attach is refused; null if it is neither.</summary>
     public static string? ProblemOf(VolumeRecord volume, AttachVolume attach) => attach switch
     {
@@ -53,7 +60,8 @@ internal static class NvmeRules
         NvmeRecord now = volume.Nvme!;
         if (order.Fences)
         {
-            return now with { Namespace = NextNamespace(volume), Epoch = 0 };
+            uint? fenced = now.Epoch > 0 ? now.Namespace : now.FencedNamespace;
+            return now with { Namespace = NextNamespace(volume), Epoch = 0, FencedNamespace = fenced };
         }
 
         // An epoch that this metadata has never given out may be that of another writer.

@@ -68,6 +68,18 @@ internal sealed class NvmeClient : IAsyncDisposable
         }
     }
 
+    // The list may also have a fenced namespace, which cannot be identified.
+    private static async Task<uint> FindNamespaceAsync(NvmeClientQueue admin, CancellationToken limit)
+    {
+        const byte Identify = 0x06, NamespaceList = 2, NamespaceNames = 3;
+        byte[] list = new byte[4096], names = new byte[4096];
+        _ = await admin.RequireAsync(new(Identify, 0, NamespaceList) { Into = list }, limit);
+        uint first = BinaryPrimitives.ReadUInt32LittleEndian(list);
+        (int status, _) =
+            await admin.SendAsync(new(Identify, first, NamespaceNames) { Into = names }).WaitAsync(limit);
+        return status == 0 ? first : BinaryPrimitives.ReadUInt32LittleEndian(list.AsSpan(4));
+    }
+
     private async Task KeepPathAsync(EndPoint node, int at)
     {
         while (!_ending.IsCancellationRequested)
@@ -81,19 +93,17 @@ internal sealed class NvmeClient : IAsyncDisposable
 
     private async Task RunPathAsync(EndPoint node, int at)
     {
-        const byte Identify = 0x06, KeepAlive = 0x18, NamespaceList = 2;
+        const byte KeepAlive = 0x18;
         const ulong Configuration = 0x14ul << 32;
         using NvmeClientQueue admin = new(), io = new();
         using var late = new CancellationTokenSource(3 * s_answerLimit, _time);
         using var both = CancellationTokenSource.CreateLinkedTokenSource(late.Token, _ending.Token);
         (CancellationToken limit, (string subsystem, string host)) = (both.Token, _names);
-        byte[] list = new byte[4096];
         await admin.OpenAsync(node, limit);
         uint controller =
             await admin.RequireAsync(NvmeCall.Connect(subsystem, host, null, KeepAliveMs), limit);
         _ = await admin.RequireAsync(new(NvmeCall.Fabrics, 0, Configuration, Dword12: 1), limit);
-        _ = await admin.RequireAsync(new(Identify, 0, NamespaceList) { Into = list }, limit);
-        _ = Interlocked.CompareExchange(ref _namespace, BinaryPrimitives.ReadUInt32LittleEndian(list), 0);
+        _ = Interlocked.CompareExchange(ref _namespace, await FindNamespaceAsync(admin, limit), 0);
         await io.OpenAsync(node, limit);
         _ = await io.RequireAsync(NvmeCall.Connect(subsystem, host, (ushort)controller, 0), limit);
         Volatile.Write(ref _paths[at], io);

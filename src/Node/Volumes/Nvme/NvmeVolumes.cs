@@ -122,6 +122,9 @@ internal sealed class NvmeVolume : INvmeVolume
             };
         return new NvmeExport(
             Guid.Parse(volume.Id), SerialNumbers.Of(volume), export.Host, export.Key, limits,
-            export.Namespace, export.SizeBytes);
+            export.Namespace, export.SizeBytes)
+        {
+            FencedNamespace = export.FencedNamespace ?? 0,
+        };
     }
 }
