@@ -21,6 +21,9 @@ internal static class HostPort
         _ => throw new ArgumentException($"{endPoint} is not a valid HOST:PORT", nameof(endPoint)),
     };
 
+    /// <summary>The host of a checked address, with the brackets of IPv6.</summary>
+    public static string HostOf(string address) => address[..address.LastIndexOf(':')];
+
     /// <summary>Parses an address.</summary>
     /// <param name="endPoint">The result; equal texts give equal endpoints.</param>
     public static bool TryParse(string text, [NotNullWhen(true)] out EndPoint? endPoint)

@@ -61,7 +61,7 @@ internal static class NodePorts
     /// <param name="host">A checked host or address; null or empty for none.</param>
     /// <param name="address">The address that supplies the port, checked.</param>
     public static string? WithPortOf(string? host, string address) => Normalize(host ?? "") is { } whole
-        ? whole[..whole.LastIndexOf(':')] + address[address.LastIndexOf(':')..] : null;
+        ? HostPort.HostOf(whole) + address[address.LastIndexOf(':')..] : null;
 
     /// <summary>The port of an endpoint of a node.</summary>
     public static int PortOf(EndPoint endPoint) => endPoint is IPEndPoint ip ? ip.Port

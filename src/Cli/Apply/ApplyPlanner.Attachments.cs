@@ -1,7 +1,7 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
+using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Uring;
 using Key = Ublk.Cli.Apply.VolumeKeys;
 
 namespace Ublk.Cli.Apply;
@@ -85,9 +85,7 @@ internal sealed partial class ApplyPlanner
         string node = wanted.Node!;
         Refuse(Key.Attachment, _room.ProblemOf(node) ?? (_room.IsReachable(now.Node) ? null
             : $"its node {now.Node} does not answer; if that node is down, run " +
-            $"'qublk volume attach {_wanted.Name} --node {node}" +
-            $"{(now.Nvme is { } export ? $" --nvme {ShellWord.Quote(export.Host)}" : "")}" +
-            $"{(now.Requested?.IsReadOnly == true ? " --read-only" : "")} --takeover'"));
+            OperatorCommand.TakeOver(_wanted.Name, node, Frontends.RequestOf(_wanted.Name, now))));
         if (HasOtherFrontends(now, Moved(wanted, node, now.Node)))
         {
             Add(StepKind.Reattach,

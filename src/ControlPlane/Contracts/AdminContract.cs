@@ -153,6 +153,15 @@ internal sealed record AttachRequest
 
     /// <summary>Whether the device and the export refuse writes.</summary>
     public bool? IsReadOnly { get; init; }
+
+    /// <summary>The request for the frontends that an attachment has.</summary>
+    public static AttachRequest Of(AttachmentRecord attachment) => new()
+    {
+        Ublk = attachment.IsDevice, Nbd = attachment.NbdAddress, VhostUser = attachment.VhostUser,
+        Nvme = attachment.Nvme, IsReadOnly = attachment.IsReadOnly ? true : null,
+        TlsCert = attachment.SecureNbd?.Certificate, TlsKey = attachment.SecureNbd?.Key,
+        TlsCa = attachment.SecureNbd?.Authority,
+    };
 }
 
 /// <summary>A request to detach a volume.</summary>

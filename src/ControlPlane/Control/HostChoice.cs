@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Control;
@@ -66,11 +67,9 @@ internal sealed class HostChoice(NodeWatch watch)
     {
         // Socket paths and addresses like 0.0.0.0 are valid on any node; the old host's address is not.
         int colon = nbd?.LastIndexOf(':') ?? -1;
-        return colon > 0 && from is not null && nbd![..colon] == HostOf(from.Address)
-            ? HostOf(to.Address) + nbd[colon..] : nbd;
+        return colon > 0 && from is not null && nbd![..colon] == HostPort.HostOf(from.Address)
+            ? HostPort.HostOf(to.Address) + nbd[colon..] : nbd;
     }
-
-    private static string HostOf(string address) => address[..address.LastIndexOf(':')];
 
     private int AttachmentsOf(ClusterState state, uint node)
     {

@@ -15,6 +15,10 @@ internal static partial class FindingCode
     /// </remarks>
     public const string NvmeWriterUnreached = "nvme-writer-unreached";
 
+    /// <summary>Two volumes ask one NVMe host for different secrets, but it connects with one.</summary>
+    /// <remarks>Detach the volume with the wrong secret, and attach it with <c>--nvme-secret</c>.</remarks>
+    public const string NvmeSecretsDiffer = "nvme-secrets-differ";
+
     /// <summary>The NVMe host lacks a path to a node, or only one node serves NVMe/TCP.</summary>
     /// <remarks>
     /// Set <c>nvme</c> on each node, and repeat the command that <c>qublk volume show VOLUME</c> prints.

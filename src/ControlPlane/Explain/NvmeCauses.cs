@@ -9,7 +9,7 @@ internal static class NvmeCauses
 {
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =
-        [Fenced, WriterUnreached, PathMissing, SlowKeepAlive, Unconnected];
+        [Fenced, WriterUnreached, SecretsDiffer, PathMissing, SlowKeepAlive, Unconnected];
 
     /// <summary>Whether the host is connected, but none of its requests can succeed.</summary>
     public static bool IsHostStopped(VolumeSituation s) => Fenced(s).Any() || WriterUnreached(s).Any();
@@ -44,6 +44,17 @@ internal static class NvmeCauses
                 "serves it, so its requests wait. Repair that link, or move the volume to another node.",
                 other is not null && s is { IsCurrent: true, HasEveryWrite: true }
                     ? OperatorCommand.Move(s.Volume, other.Node) : OperatorCommand.Show(s.Volume));
+        }
+    }
+
+    private static IEnumerable<Finding> SecretsDiffer(VolumeSituation s)
+    {
+        if (s.Facts.WithOtherNvmeSecret.FirstOrDefault() is { } other)
+        {
+            yield return Findings.Of(FindingCode.NvmeSecretsDiffer, Severity.Warning,
+                $"volumes {s.Volume} and {other} ask their NVMe host for different secrets, so its connect " +
+                "command reaches only one of them. Detach the other, and attach it with the same secret.",
+                OperatorCommand.Show(s.Volume));
         }
     }
 

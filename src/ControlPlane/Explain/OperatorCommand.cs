@@ -102,10 +102,14 @@ internal static class OperatorCommand
 
     /// <summary>Attaches the volume to another node, with the same frontends.</summary>
     /// <param name="node">Name of the target node.</param>
-    public static Advice TakeOver(string volume, string node, AttachmentRecord? former)
+    public static Advice TakeOver(string volume, string node, AttachmentRecord? former) =>
+        TakeOver(volume, node, former is null ? new AttachRequest() : AttachRequest.Of(former));
+
+    /// <summary>The same, for a caller that has only the volume's view.</summary>
+    public static Advice TakeOver(string volume, string node, AttachRequest former)
     {
         // A path is valid on every node. The old node's address is not, so use the default socket instead.
-        string nbd = former?.NbdAddress switch
+        string nbd = former.Nbd switch
         {
             null => "",
             ['/', ..] path => $" --nbd {Quote(path)}",
@@ -115,12 +119,12 @@ internal static class OperatorCommand
         {
             { Nvme: { } host } => $" --nvme {Quote(host)}",
             { VhostUser: { } path } => path == "" ? " --vhost-user" : $" --vhost-user {Quote(path)}",
-            { IsDevice: false, NbdAddress: not null } => "",
+            { Ublk: false, Nbd: not null } => "",
             _ => " --ublk",
         };
-        string tls = former?.SecureNbd is not { } files ? ""
-            : $" --tls-cert {Quote(files.Certificate)} --tls-key {Quote(files.Key)}" +
-                $" --tls-ca {Quote(files.Authority)}";
+        string tls = former.TlsCert is null ? ""
+            : $" --tls-cert {Quote(former.TlsCert)} --tls-key {Quote(former.TlsKey!)}" +
+                $" --tls-ca {Quote(former.TlsCa!)}";
         string access = former is { IsReadOnly: true } ? " --read-only" : "";
         return new($"qublk volume attach {volume} --node {node}{device}{nbd}{tls}{access} --takeover");
     }

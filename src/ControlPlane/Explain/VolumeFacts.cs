@@ -95,6 +95,9 @@ internal sealed record VolumeFacts
     /// </summary>
     public WriterFacts? Writer { get; init; }
 
+    /// <inheritdoc cref="Metadata.Nvme.NvmeRules.WithOtherKey"/>
+    public IEnumerable<string> WithOtherNvmeSecret { get; init; } = [];
+
     /// <summary>The value in force, which is the writer's if it reports one.</summary>
     public Acknowledgement Acknowledges => View.Attachment?.Acknowledges ?? Record.Acknowledges;
 

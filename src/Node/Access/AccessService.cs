@@ -32,7 +32,7 @@ internal sealed class AccessService
     /// <param name="node">The address of its node, whose host stands in for a wildcard.</param>
     public static string AddressOf(IPEndPoint listen, string node) =>
         listen.Address.Equals(IPAddress.Any) || listen.Address.Equals(IPAddress.IPv6Any)
-            ? $"{node[..node.LastIndexOf(':')]}:{listen.Port}" : HostPort.Format(listen);
+            ? $"{HostPort.HostOf(node)}:{listen.Port}" : HostPort.Format(listen);
 
     public void Map(AdminRoutes routes)
     {

@@ -28,14 +28,14 @@ internal static class NvmeOperations
         observed.State.Nodes.Any(node => observed.NvmePathOf(volume, node.Id) is not null);
 
     /// <summary>Null for a volume without an NVMe host.</summary>
-    public static NvmeView? ViewOf(ObservedCluster observed, VolumeRecord volume, AddressBook? addresses)
+    public static NvmeView? ViewOf(ObservedCluster observed, VolumeRecord volume)
     {
         if (volume.NvmeExport() is not { } export)
         {
             return null;
         }
 
-        NvmePort[] ports = [.. NvmePort.All(observed.State, addresses)];
+        IReadOnlyList<NvmePort> ports = observed.NvmePorts;
         NvmePort? first = ports.OrderBy(port => observed.ReportOf(port.Node.Id) is null).FirstOrDefault();
         var id = Guid.Parse(volume.Id);
         return new NvmeView

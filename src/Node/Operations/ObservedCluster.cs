@@ -1,6 +1,7 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
+using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
@@ -89,6 +90,8 @@ internal sealed class ObservedCluster
 
     /// <summary>Name of the metadata leader; null while there is none.</summary>
     public string? Leader => State.Nodes.FirstOrDefault(node => node.Address == _known.Leader)?.Name;
+
+    public IReadOnlyList<NvmePort> NvmePorts => field ??= [.. NvmePort.All(State, _known.Addresses)];
 
     /// <summary>The progress of the jobs that the queried nodes carry out.</summary>
     public IEnumerable<JobProgressReport> Jobs =>
@@ -314,6 +317,7 @@ internal sealed class ObservedCluster
         WithoutDevices =
             Nodes.Where(node => ReportOf(node.Id)?.HasDevices == false).Select(node => node.Name),
         Writer = WriterOf(volume),
+        WithOtherNvmeSecret = NvmeRules.WithOtherKey(State, volume),
         HasLostIt = LossOf(volume, Self) is not null,
         Replicas = [.. volume.Replicas.Select(replica => FactsOf(volume, replica))],
         Control = Notes.Contains(volume.Name) ? string.Join("; ", Notes[volume.Name]) : null,
@@ -479,19 +483,13 @@ internal sealed class ObservedCluster
             DeviceSizeBytes = report?.DeviceSizeBytes,
             Nbd = report?.Nbd,
             VhostUser = report?.VhostUser,
-            Nvme = NvmeOperations.ViewOf(this, volume, _known.Addresses),
+            Nvme = NvmeOperations.ViewOf(this, volume),
             Acknowledges = report?.Acknowledges, OnQuorumLoss = report?.OnQuorumLoss,
             Problem = report is null
                 ? _answers.Problems.GetValueOrDefault(attachment.Node) ??
                     "its daemon has not started the volume yet, or has stopped it"
                 : report.Problem,
-            Requested = new AttachRequest
-            {
-                Ublk = attachment.IsDevice, Nbd = attachment.NbdAddress, VhostUser = attachment.VhostUser,
-                Nvme = attachment.Nvme,
-                TlsCert = attachment.SecureNbd?.Certificate, TlsKey = attachment.SecureNbd?.Key,
-                TlsCa = attachment.SecureNbd?.Authority, IsReadOnly = attachment.IsReadOnly ? true : null,
-            },
+            Requested = AttachRequest.Of(attachment),
         };
     }
 }

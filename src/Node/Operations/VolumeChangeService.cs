@@ -252,6 +252,7 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
             if (before.Nvme is not null)
             {
                 to = observed.State.Nodes.Where(node => node.TakesData).Prepend(to)
+                    .OrderBy(node => observed.NvmePathOf(record, node.Id) is null)
                     .FirstOrDefault(node => observed.ReportOf(node.Id)?.NvmePaths is not null, to);
             }
 

@@ -1,9 +1,9 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Replication.State;
-using Ublk.Uring;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Volumes;
@@ -24,13 +24,13 @@ internal static class AttachmentRules
         }
 
         RequireHolder(state, volume, request.Holder, node.Value);
-        if (request.TakesOver && volume.Attachment is { Nvme: { } host, IsReadOnly: var isReadOnly } &&
+        if (request.TakesOver && volume.Attachment is { Nvme: not null } export &&
             !NvmeRules.Continues(volume, request.Nvme, request.IsReadOnly))
         {
             throw new CommandException(ExitCode.Busy,
                 $"with these options, the NVMe host of volume {volume.Name} would lose its disk",
-                $"take it over with only --nvme {ShellWord.Quote(host)}" +
-                $"{(isReadOnly ? " --read-only" : "")}, or first detach it with --force");
+                $"run {OperatorCommand.TakeOver(volume.Name, state.Node(node.Value)!.Name, export)}, " +
+                "or first detach it with --force");
         }
 
         bool isHere = volume.Attachment is { } now && now.Node == node.Value && now.Nonce == nonce;

@@ -14,6 +14,7 @@ public sealed class NvmeAccessTests
 {
     private const string Other = "nqn.2014-08.com.example:other";
     private const string Secret = "DHHC-1:00:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAACtVQoZ:";
+    private const string OtherSecret = "DHHC-1:00:AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQHMnzFi:";
 
     [Fact]
     public Task OnlyItsHostFindsAndReachesAVolumeUntilItIsWithdrawn() => RunAsync(async cluster =>
@@ -99,6 +100,24 @@ public sealed class NvmeAccessTests
         Assert.Contains(
             "does not serve NVMe", (await alpha.AskAsync("volume", "attach", "db", "--nvme", Host)).Error);
         _ = Assert.ThrowsAny<System.Net.Sockets.SocketException>(() => new BlockingHost(alpha.Port()));
+    });
+
+    [Fact]
+    public Task TwoSecretsOfOneHostAreReported() => RunAsync(nodes: 1, test: async cluster =>
+    {
+        (TestNode alpha, string key) = (cluster.Alpha, $"{cluster.Alpha.Log}.key");
+        async Task<string> ExplainAsync(string volume, string host, string secret)
+        {
+            await File.WriteAllTextAsync(key, secret);
+            await alpha.CreateAsync(volume);
+            await alpha.DoAsync("volume", "attach", volume, "--nvme", host, "--nvme-secret", key);
+            return (await alpha.AskAsync("volume", "explain", volume, "--json")).Output;
+        }
+
+        _ = await ExplainAsync("db", Host, Secret);
+        Assert.DoesNotContain("nvme-secrets-differ", await ExplainAsync("log", Host, Secret));
+        Assert.DoesNotContain("nvme-secrets-differ", await ExplainAsync("mail", Other, OtherSecret));
+        Assert.Contains("nvme-secrets-differ", await ExplainAsync("web", Host, OtherSecret));
     });
 
     [Fact]

@@ -79,7 +79,7 @@ public sealed class ApplyPlannerTests
         Assert.Contains(problem, Problems(volume, s_cluster));
 
     [Theory]
-    [InlineData("name: web, attachment: {node: b}", "qublk volume attach web --node b --takeover")]
+    [InlineData("name: web, attachment: {node: b}", "qublk volume attach web --node b --ublk --takeover")]
     [InlineData("name: web, attachment: absent", "qublk volume detach web --force")]
     [InlineData("name: new, size: 1G, nodes: [a]", "node a does not answer")]
     [InlineData("name: web, nodes: [a, b]", "its replica on c cannot go while the one on a is not in sync")]

@@ -1,4 +1,5 @@
 using System.Net;
+using Ublk.Common;
 
 namespace Ublk.ControlPlane.Metadata.Nvme;
 
@@ -26,5 +27,5 @@ internal sealed record NvmePort(NodeRecord Node, string Host, int Port)
     /// <summary>A node that listens on all addresses is reached at the host of its own address.</summary>
     public static string HostOf(IPEndPoint at, string own) =>
         at.Address.Equals(IPAddress.Any) || at.Address.Equals(IPAddress.IPv6Any)
-            ? own[..own.LastIndexOf(':')].Trim('[', ']') : $"{at.Address}";
+            ? HostPort.HostOf(own).Trim('[', ']') : $"{at.Address}";
 }
