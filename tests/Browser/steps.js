@@ -52,6 +52,10 @@ export async function shows(page, selector, text) {
   await page.locator(selector).filter({ hasText: text }).first().waitFor();
 }
 
+export async function opensVolume(page, volume) {
+  await page.locator(`li.volume[data-volume=${volume}] .opener`).click();
+}
+
 export async function picture(page, name) {
   if (process.env.QUBLK_SCREENSHOTS) {
     const path = `${process.env.QUBLK_SCREENSHOTS}/${name}.png`;

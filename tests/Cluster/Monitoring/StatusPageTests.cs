@@ -1,5 +1,7 @@
 using System.Net;
+using Ublk.Node.Drills.History;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Nvme;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Monitoring;
@@ -33,6 +35,24 @@ public sealed class StatusPageTests
             await LoseANodeAndResyncAsync(cluster, browser);
             await LoseTheClusterAsync(cluster, browser);
             await browser.DoAsync("behaved");
+        });
+    }
+
+    [Fact]
+    public async Task ThePageShowsThePathsOfAnNvmeHost()
+    {
+        await using var browser = new Browser();
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2, set: node =>
+            (node.Settings["web"], node.Settings["nvme"]) = ($"{node.Address}:{Port}", "on"));
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode alpha = cluster.Alpha;
+            await using NvmeClient host = NvmeBed.Connect(await alpha.ExportAsync("db"), alpha);
+            await browser.DoAsync("open", $"http://{alpha.Address}:{Port}/");
+            await browser.DoAsync("opensVolume", "db");
+            await browser.DoAsync("shows", ".details", NvmeBed.Host);
+            await browser.DoAsync("shows", ".details", "alpha optimized, beta unconnected");
+            await browser.DoAsync("looksRight", "nvme");
         });
     }
 
