@@ -139,7 +139,7 @@ public sealed class FailoverTests
     [Fact]
     public async Task AVolumeIsNotShownAsServedBeforeItsExportHasStarted()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2);
         await cluster.GuardAsync(async () =>
         {
             TestNode alpha = cluster.Alpha;
@@ -152,7 +152,6 @@ public sealed class FailoverTests
             await alpha.StartAsync();
             await alpha.CreateAsync("db");
             await alpha.DoAsync("volume", "attach", "db", "--nbd");
-            _ = await alpha.FillAsync("db", 1, seed: 1);
             await Wait.UntilAsync(() => File.Exists($"{hook}.hold"), "the hook has not run");
 
             // Without this record the volume's users count as outdated, so the hook must stop them first.
@@ -161,8 +160,11 @@ public sealed class FailoverTests
             alpha.Launch();
             await alpha.UntilLoggedAsync("volume db: outdated:");
             await alpha.ReadyAsync();
-            Assert.Contains("\"starting\"", (await alpha.DoAsync("volume", "show", "db", "--json")).Output);
+            _ = await alpha.FindingAsync("db", "reconciling");
+            await cluster.Beta.KillAsync();
+            await alpha.UntilLoggedAsync("quorum-lost");
             File.Delete($"{hook}.hold");
+            await cluster.Beta.StartAsync();
             await TestCluster.UntilServedAsync(alpha, "db", alpha);
         });
     }

@@ -75,6 +75,16 @@ internal sealed class NvmeOptions
         }
     }
 
+    /// <summary>For a command that is about to detach a volume by force.</summary>
+    public static void WarnOfFence(VolumeView? volume, Output output)
+    {
+        if (volume?.Attachment?.Nvme is { } export)
+        {
+            output.Remark("qublk: if the requests of its NVMe host hang afterwards, " +
+                $"run this there: nvme disconnect -n {export.Subsystem}");
+        }
+    }
+
     public static void Show(NvmeView export, Output output)
     {
         string secret = export.SecretFingerprint is null ? "without a secret" : "with a secret";

@@ -115,11 +115,7 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
                         $"volume {volume} will be detached by force; its users get errors", "volume", volume);
                     VolumeView? before = await Idempotency.FindAsync(
                         () => session.Cluster.CallAsync(VolumeApi.Volume.For(volume), session.Ended));
-                    if (before?.Attachment?.Nvme is { } export)
-                    {
-                        session.Output.Remark("qublk: if the requests of its NVMe host hang afterwards, " +
-                            $"run this there: nvme disconnect -n {export.Subsystem}");
-                    }
+                    NvmeOptions.WarnOfFence(before, session.Output);
                 }
 
                 return await VolumeCommands.ChangeAsync(

@@ -199,6 +199,7 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
             }
 
             session.Confirm(loss.Text, "volume", volume);
+            NvmeOptions.WarnOfFence(loss.Volume, session.Output);
             ulong before = loss.Volume.Configuration;
             loss = await session.Cluster.CallAsync(VolumeApi.AcceptLoss.For(volume), request, session.Ended);
             using var wait = new CommandWait(session);

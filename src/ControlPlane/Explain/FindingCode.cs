@@ -108,7 +108,7 @@ internal static partial class FindingCode
     /// <remarks>Restore the missing replicas. On a stopped node, run <c>systemctl start qublk</c>.</remarks>
     public const string ClaimingMemoryLost = "claiming-memory-lost";
 
-    /// <summary>The writer is making the replicas consistent before it serves. I/O waits.</summary>
+    /// <summary>The writer is making the replicas consistent, or starting its frontends. I/O waits.</summary>
     /// <remarks>Wait. <c>qublk volume show VOLUME</c> shows the stage.</remarks>
     public const string Reconciling = "reconciling";
 

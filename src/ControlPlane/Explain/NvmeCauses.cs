@@ -49,11 +49,12 @@ internal static class NvmeCauses
 
     private static IEnumerable<Finding> SecretsDiffer(VolumeSituation s)
     {
-        if (s.Facts.WithOtherNvmeSecret.FirstOrDefault() is { } other)
+        if (Connected(s).Length == 0 && s.Facts.WithOtherNvmeSecret.FirstOrDefault() is { } other)
         {
             yield return Findings.Of(FindingCode.NvmeSecretsDiffer, Severity.Warning,
                 $"volumes {s.Volume} and {other} ask their NVMe host for different secrets, so its connect " +
-                "command reaches only one of them. Detach the other, and attach it with the same secret.",
+                $"command reaches only one of them. If it does not reach {s.Volume}, detach {s.Volume}, " +
+                "and attach it with --nvme-secret and the host's secret.",
                 OperatorCommand.Show(s.Volume));
         }
     }

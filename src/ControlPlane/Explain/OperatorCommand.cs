@@ -108,11 +108,13 @@ internal static class OperatorCommand
     /// <summary>The same, for a caller that has only the volume's view.</summary>
     public static Advice TakeOver(string volume, string node, AttachRequest former)
     {
-        // A path is valid on every node. The old node's address is not, so use the default socket instead.
+        // A path or a wildcard is valid on every node. For the old node's address, use the default socket.
         string nbd = former.Nbd switch
         {
             null => "",
             ['/', ..] path => $" --nbd {Quote(path)}",
+            var address when address.StartsWith("0.0.0.0:", StringComparison.Ordinal) ||
+                address.StartsWith("[::]:", StringComparison.Ordinal) => $" --nbd {Quote(address)}",
             _ => " --nbd",
         };
         string device = former switch

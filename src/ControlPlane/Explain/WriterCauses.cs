@@ -123,7 +123,8 @@ internal static class WriterCauses
             yield return Findings.Of(FindingCode.Reconciling, Severity.Warning,
                 $"node {s.AttachedNode} {string.Format(what, s.Volume, s.Writer.Epoch)}. I/O waits until " +
                 "that is done, then resumes automatically.",
-                OperatorCommand.Show(s.Volume));
+                s.Writer.Stage == PrimaryStage.Starting
+                    ? OperatorCommand.Journal(s.AttachedNode!) : OperatorCommand.Show(s.Volume));
         }
     }
 

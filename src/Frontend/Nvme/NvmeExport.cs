@@ -35,7 +35,7 @@ public sealed record NvmeWriter(IBlockTarget Target, PayloadPool Pool, uint Name
 
 /// <summary>A host's connection to one node.</summary>
 /// <param name="IsOptimized">Whether requests are served on it.</param>
-/// <param name="IsFenced">Whether the host writes to a namespace that has ended.</param>
+/// <param name="IsFenced">Whether the host goes on using a namespace that has ended.</param>
 /// <param name="KeepAliveMs">After this time the host leaves a silent node; 0 for never.</param>
 public sealed record NvmePath(bool IsOptimized, bool IsFenced, uint KeepAliveMs);
 

@@ -27,7 +27,9 @@ internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsy
     private long _noticeAtNs = subsystem.Export.FencedNamespace == 0 ? long.MaxValue : 0;
     private long _pauseNs = SecondNs;
     private ulong _pathChanges;
-    private bool _isFenced;
+
+    // The ended namespace that the host goes on using; null unless the host is fenced.
+    private uint? _refused;
 
     private enum Log : byte
     {
@@ -44,7 +46,8 @@ internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsy
     public NvmeSession? IoSession { get; set; }
 
     public NvmePath? Path =>
-        IoSession is null ? null : new(subsystem.IsOptimized && _endedAtNs is null, _isFenced, KeepAliveMs);
+        IoSession is null ? null
+            : new(subsystem.IsOptimized && _endedAtNs is null, IsFenced: _refused is not null, KeepAliveMs);
 
     protected override bool IsFlushing => subsystem.IsFlushing;
 
@@ -54,13 +57,13 @@ internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsy
         if (namespaceId != subsystem.Export!.Namespace)
         {
             bool isListedForGood = namespaceId == _ended && _endedAtNs is null;
-            _isFenced |= !isRead || isListedForGood;
+            _refused = !isRead || isListedForGood ? namespaceId : _refused;
 
             // Linux takes "invalid namespace" for "not supported", with which an fsync succeeds.
             return NvmeStatus.InternalError;
         }
 
-        _isFenced = false;
+        _refused = null;
         return subsystem.IsOptimized ? NvmeStatus.Success : NvmeStatus.PathInaccessible;
     }
 
@@ -77,13 +80,13 @@ internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsy
         if (subsystem.Export is { } export && _namespace != export.Namespace)
         {
             // A host that still has an ended namespace has not taken the one after it.
-            bool hasEnded = _endedAtNs is not null || (_isFenced && _ended != 0);
+            bool hasEnded = _endedAtNs is not null || _refused == _ended;
             (_ended, _endedAtNs) = (hasEnded ? _ended : _namespace, nowNs);
             _namespace = export.Namespace;
             OnPathChanged();
         }
 
-        if (nowNs - _endedAtNs > EndedNamespaceNs && !_isFenced)
+        if (nowNs - _endedAtNs > EndedNamespaceNs && _refused is null)
         {
             (_ended, _endedAtNs) = (0, null);
             (_noticeAtNs, _pauseNs) = (nowNs, SecondNs);

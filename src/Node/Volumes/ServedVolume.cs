@@ -192,13 +192,16 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
     {
         AttachmentReport report = _local.Target is { } volume
             ? await _local.Loop.InvokeAsync(() => WriterReport.Of(Name, volume))
-            : NotBegun();
+            : WriterReport.NotBegun(Name, _attachment.Epochs.First);
+
+        // A new device may be waiting for a lost quorum, which is diagnosed only for a serving writer.
+        bool areFrontendsStarting = !IsServed && !_hasStartFailed && !report.LacksLease;
         return report with
         {
             Stage = report.Stage switch
             {
                 _ when _attachment.Loss is not null => PrimaryStage.Ended,
-                PrimaryStage.Serving when !IsServed && !_hasStartFailed => PrimaryStage.Starting,
+                PrimaryStage.Serving when areFrontendsStarting => PrimaryStage.Starting,
                 var stage => stage,
             },
             Problem = _attachment.Loss ?? report.Problem,
@@ -300,12 +303,6 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
         served._following = served.ResumeStandbyAsync();
         return served;
     }
-
-    private AttachmentReport NotBegun() => new()
-    {
-        Volume = Name, Epoch = _attachment.Epochs.First, Configuration = 0, IsSettled = false, SizeBytes = 0,
-        Places = [], Stage = PrimaryStage.Claiming,
-    };
 
     // Undoes a failed attach completely, without touching another node's attachment.
     private async Task UndoAsync()

@@ -26,4 +26,11 @@ internal static class WriterReport
         })],
         LacksLease = !volume.HasLease,
     };
+
+    /// <summary>The status of a volume that has no writer yet.</summary>
+    public static AttachmentReport NotBegun(string name, ulong epoch) => new()
+    {
+        Volume = name, Epoch = epoch, Configuration = 0, IsSettled = false, SizeBytes = 0,
+        Places = [], Stage = PrimaryStage.Claiming,
+    };
 }

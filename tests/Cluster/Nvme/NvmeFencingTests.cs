@@ -115,8 +115,9 @@ public sealed class NvmeFencingTests
         Assert.Equal(0, await host.WriteAsync(1, isFua: true));
         await cluster.Gamma.KillAsync();
         await cluster.Alpha.DoAsync("token", "create");
-        await cluster.Alpha.DoAsync(
+        Outcome accepted = await cluster.Alpha.DoAsync(
             "volume", "accept-loss", "db", "--keep", "alpha", "--is-off", "gamma", "--yes");
+        Assert.Contains($"nvme disconnect -n {name}", accepted.Error);
         Assert.Equal(IoError, await host.WriteAsync(2));
         await host.DisposeAsync();
         await using NvmeClient anew = Connect(name, cluster.Nodes);

@@ -41,6 +41,10 @@ internal static class AttachmentScenarios
         {
             Attachment = record.Attachment! with { Nbd = "alpha.example:10809" },
         })),
+        new("silent-takeover-of-nbd-wildcard", "unknown", Healthy.Silent().Record(record => record with
+        {
+            Attachment = record.Attachment! with { IsDevice = false, Nbd = "[::]:10809" },
+        })),
         new("silent-failover-waits", "unknown", Healthy.Away("gamma").Silent()
             .Record(record => record with { Failover = FailoverPolicy.Auto }).With(facts => facts with
             {

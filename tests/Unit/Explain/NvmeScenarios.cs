@@ -12,7 +12,7 @@ internal static class NvmeScenarios
         new("nvme-connected", "healthy", With(2000, Optimized, Inaccessible, Inaccessible)),
         new("nvme-unconnected", "healthy", With(2000, Unconnected, Unconnected, Unconnected)),
         new("nvme-by-hand", "healthy", With(5000, Optimized, Unconnected, Unconnected)),
-        new("nvme-two-secrets", "healthy", With(2000, Optimized, Inaccessible, Inaccessible)
+        new("nvme-two-secrets", "healthy", With(2000, Unconnected, Unconnected, Unconnected)
             .With(facts => facts with { WithOtherNvmeSecret = ["web"] })),
         new("nvme-on-one-node", "healthy", With(2000, Optimized)),
         new("nvme-writer-unreached", "suspended", With(2000, Unconnected, Inaccessible, Inaccessible)),

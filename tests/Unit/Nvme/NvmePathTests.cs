@@ -162,6 +162,18 @@ public sealed class NvmePathTests : IDisposable
     }
 
     [Fact]
+    public void ASecondFenceListsTheNamespaceThatTheHostUses()
+    {
+        _rig.Export = _rig.Export! with { FencedNamespace = Namespace - 1 };
+        (RigConnection admin, RigConnection io) = _rig.Connect();
+        _rig.Export = _rig.Export with { Namespace = Namespace + 1, FencedNamespace = Namespace };
+        _rig.Open();
+        Assert.Equal(NvmeStatus.InternalError, io.Ask(WriteOf(1)).Status);
+        _rig.Pass(60);
+        IsListedAsEnded(admin);
+    }
+
+    [Fact]
     public void AGrowthIsAnnouncedForAMinute()
     {
         RigConnection admin = _rig.Connect().Admin;
