@@ -34,6 +34,7 @@ internal sealed class RandomFacts(int[] choices)
         {
             MetadataAnswer = Among(true, true, false), AskedNode = Among("alpha", "beta", "spare"),
             HasLostIt = Among(false, false, true), Control = Among(null, "it is\nmoved", ""),
+            WithOtherNvmeSecret = Among<string[]>([], ["web"]),
             Nodes = [.. facts.Nodes.Select(Node)],
             View = View(facts.View),
             Record = Record(facts.Record),
