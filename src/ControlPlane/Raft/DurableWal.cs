@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
@@ -15,6 +16,14 @@ internal sealed class DurableWal(
     RaftDirectory directory, WriteAheadLog.Options options, IStateMachine machine, TimeProvider time)
     : WriteAheadLog(options, machine), IAuditTrail<IRaftLogEntry>
 {
+    // A log of one page file per MiB.
+    private const int ChunkBytes = 1 << 20;
+
+    // A file-local class of the pinned version. In another version, every opening of a log fails.
+    private const string SystemPageManager = "DotNext.Buffers.<UnmanagedMemory_NativeMem>" +
+        "F817971895FDAD29512C857E72A3BC6BE507742D1A441161316CDDE46C384E017__SystemPageManager" +
+        ", DotNext.Unsafe";
+
     // The library's flusher reads the snapshot's index before it takes its lock. If woken again for entries
     // that are already durable, it goes back to sleep well within this pause.
     private static readonly TimeSpan s_flusherPause = TimeSpan.FromMilliseconds(50);
@@ -32,6 +41,43 @@ internal sealed class DurableWal(
             return _cutFailure ?? probe.Exception?.InnerException;
         }
     }
+
+    /// <summary>Opens the log of a directory.</summary>
+    /// <param name="machine">With its snapshot, if it has one.</param>
+    public static DurableWal Open(RaftDirectory directory, IStateMachine machine, TimeProvider time)
+    {
+        // The library frees a compacted page with madvise, which fails on the daemon's locked memory, and
+        // has no option against that. Without the function it keeps up to 32 pages for reuse.
+        Madvise(null) = 0;
+        var options = new Options
+        {
+            Location = directory.LogPath,
+            ChunkSize = ChunkBytes,
+            HashAlgorithm = IntegrityHashAlgorithm.XxHash3,
+
+            // Pages are written, not mapped: a full disk is then an error, and not a SIGBUS.
+            MemoryManagement = MemoryManagementStrategy.PrivateMemory,
+        };
+        return new DurableWal(directory, options, machine, time);
+    }
+
+    /// <summary>The error for a failure while a log was opened; null if the log did not cause it.</summary>
+    /// <param name="adviceOnDamage">Text that follows the message if the files are damaged.</param>
+    public static RaftException? NotOpened(
+        RaftDirectory directory, Exception failure, string adviceOnDamage = "") => failure switch
+    {
+        // The library reports any failure of its background work as a loss of integrity.
+        InternalException => Failed(directory, failure),
+        IntegrityException or InvalidDataException => new RaftException(
+            RaftError.Directory,
+            $"the log in {directory.LogPath} is damaged: {failure.Message}{adviceOnDamage}", failure),
+        _ => null,
+    };
+
+    /// <summary>The error for a log that has stopped working, although its files may be intact.</summary>
+    public static RaftException Failed(RaftDirectory directory, Exception failure) => new(
+        RaftError.Faulted,
+        $"the log of the metadata in {directory.LogPath} has failed: {failure.Message}", failure);
 
     // Entries from the leader.
     async ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<T>(
@@ -104,6 +150,9 @@ internal sealed class DurableWal(
             _appending.Release();
         }
     }
+
+    [UnsafeAccessor(UnsafeAccessorKind.StaticField, Name = "VirtualMemoryManagementFunc")]
+    private static extern ref nint Madvise([UnsafeAccessorType(SystemPageManager)] object? type);
 
     // The library treats a message's last entry as the end of the log, so a late or duplicate message would
     // truncate acknowledged entries. Raft truncates only if the terms conflict.

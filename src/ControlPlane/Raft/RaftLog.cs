@@ -3,7 +3,6 @@ using System.Runtime;
 using System.Threading.Channels;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
-using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using DotNext.Threading;
 
 namespace Ublk.ControlPlane.Raft;
@@ -24,9 +23,6 @@ internal sealed partial class RaftLog : IAsyncDisposable
     private const int ElectionChanceMs = 100;
 
     private static readonly TimeSpan s_watchPeriod = TimeSpan.FromMilliseconds(500);
-
-    // A log of one page file per MiB.
-    private const int LogChunkBytes = 1 << 20;
 
     private readonly RaftLogOptions _options;
     private readonly RaftDirectory _directory;
@@ -53,7 +49,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
         _directory = directory;
         _voters = voters;
         _transport = new RaftTransport(options, LimitOf);
-        _wal = OpenWal(directory, machine, options.Time);
+        _wal = DurableWal.Open(directory, machine, options.Time);
         _raft = new RaftCluster(new RaftCluster.CustomTransportConfiguration(
             options.ListenAt, _transport, _transport)
         {
@@ -136,9 +132,9 @@ internal sealed partial class RaftLog : IAsyncDisposable
         catch (Exception failure)
         {
             await CloseAsync(log, directory);
-            if (failure is IntegrityException or InvalidDataException)
+            if (DurableWal.NotOpened(directory, failure, $"; {RaftDirectory.Remedy}") is { } explained)
             {
-                throw Unusable(directory, failure);
+                throw explained;
             }
 
             throw;
@@ -161,26 +157,6 @@ internal sealed partial class RaftLog : IAsyncDisposable
             await CloseAsync(this, _directory);
         }
     }
-
-    /// <summary>Opens the library's log.</summary>
-    /// <param name="machine">With its snapshot, if it has one.</param>
-    internal static DurableWal OpenWal(
-        RaftDirectory directory, IStateMachine machine, TimeProvider time) => new(
-        directory,
-        new WriteAheadLog.Options
-        {
-            Location = directory.LogPath,
-            ChunkSize = LogChunkBytes,
-            HashAlgorithm = WriteAheadLog.IntegrityHashAlgorithm.XxHash3,
-
-            // Pages are written, not mapped: a full disk is then an error, and not a SIGBUS.
-            MemoryManagement = WriteAheadLog.MemoryManagementStrategy.PrivateMemory,
-        },
-        machine, time);
-
-    private static RaftException Unusable(RaftDirectory directory, Exception failure) => new(
-        RaftError.Directory,
-        $"the log in {directory.LogPath} is damaged: {failure.Message}; {RaftDirectory.Remedy}", failure);
 
     private static async Task CloseAsync(RaftLog? log, RaftDirectory directory)
     {
@@ -266,9 +242,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
 
     private void Fail(Exception failure)
     {
-        var fault = new RaftException(
-            RaftError.Faulted,
-            $"the log of the metadata in {_directory.LogPath} has failed: {failure.Message}", failure);
+        RaftException fault = DurableWal.Failed(_directory, failure);
         if (Interlocked.CompareExchange(ref _fault, fault, null) is null)
         {
             _faulted.SetResult(fault);

@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.Net;
-using DotNext.IO.Log;
 using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
@@ -65,7 +64,7 @@ internal static class RaftRecovery
         try
         {
             snapshots.Restore();
-            DurableWal wal = RaftLog.OpenWal(directory, snapshots, TimeProvider.System);
+            DurableWal wal = DurableWal.Open(directory, snapshots, TimeProvider.System);
             await using (wal)
             {
                 await wal.InitializeAsync(cancellationToken);
@@ -83,10 +82,9 @@ internal static class RaftRecovery
                 }
             }
         }
-        catch (Exception failure) when (failure is IntegrityException or InvalidDataException)
+        catch (Exception failure) when (DurableWal.NotOpened(directory, failure) is { } explained)
         {
-            throw new RaftException(
-                RaftError.Directory, $"the log in {path} is damaged: {failure.Message}", failure);
+            throw explained;
         }
 
         if (newSelf is not null)

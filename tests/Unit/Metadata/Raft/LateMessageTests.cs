@@ -26,7 +26,7 @@ public sealed class LateMessageTests
             Path.Combine(temp.Root, "raft"), new IPEndPoint(IPAddress.Loopback, 1));
         using var voters = VoterStore.Open(directory.VotersPath, []);
         var machine = new SnapshotMachine(directory.SnapshotPath, new ListMachine(), long.MaxValue, voters);
-        await using DurableWal wal = RaftLog.OpenWal(directory, machine, TimeProvider.System);
+        await using DurableWal wal = DurableWal.Open(directory, machine, TimeProvider.System);
         await wal.InitializeAsync(TestContext.Current.CancellationToken);
         List<long> expected = [];
         for (long term = 1; term <= Leaders; term++)

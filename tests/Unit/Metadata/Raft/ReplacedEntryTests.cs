@@ -92,7 +92,7 @@ public sealed class ReplacedEntryTests : IDisposable
     private async Task<DurableWal> OpenAsync()
     {
         var machine = new SnapshotMachine(_directory.SnapshotPath, new ListMachine(), long.MaxValue, _voters);
-        DurableWal wal = RaftLog.OpenWal(_directory, machine, TimeProvider.System);
+        DurableWal wal = DurableWal.Open(_directory, machine, TimeProvider.System);
         await wal.InitializeAsync(Token);
         return wal;
     }
