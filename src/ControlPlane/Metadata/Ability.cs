@@ -43,5 +43,6 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(ClusterRules.AdoptionLevel, "adoption", "disk add for a disk of a replaced node, or a moved one"),
         new(ClusterRules.SerialsLevel, "serials", "distinct serial numbers for names that begin alike"),
         new(ClusterRules.NvmeLevel, "nvme", "volume attach --nvme"),
+        new(ClusterRules.PauseLevel, "pause", "paused standbys and restores after metadata recover"),
     ];
 }

@@ -29,7 +29,7 @@ internal static class ClusterRules
     /// <summary>
     /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
     /// </summary>
-    public const int Level = NvmeLevel;
+    public const int Level = PauseLevel;
 
     /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
     public const int AuthorityLevel = 1;
@@ -84,6 +84,9 @@ internal static class ClusterRules
 
     /// <summary>Level of <see cref="AttachVolume.Nvme"/>.</summary>
     public const int NvmeLevel = 17;
+
+    /// <summary>Level of the pause of volumes after a recovery, and of all else that 0.5 has added.</summary>
+    public const int PauseLevel = 18;
 
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;

@@ -121,7 +121,8 @@ internal static class CommandLevels
         0 => "0.1",
         <= ClusterRules.WitnessLevel => "0.2",
         <= ClusterRules.StandbyLevel => "0.3",
-        _ => "0.4",
+        <= ClusterRules.NvmeLevel => "0.4",
+        _ => "0.5",
     };
 
     /// <summary>A message that says why a level cannot be used now; null if it can.</summary>
