@@ -7,7 +7,8 @@ namespace Ublk.Node.Disks;
 
 /// <summary>Whether the snapshots on a disk can share blocks, and what to do if they cannot.</summary>
 /// <param name="FileDirectory">Where a disk in a file could lie on its filesystem; null for nowhere.</param>
-internal sealed record ReflinkSupport(bool HasReflinks, string? FileDirectory)
+/// <param name="KeptBytes">What such a file must leave free there.</param>
+internal sealed record ReflinkSupport(bool HasReflinks, string? FileDirectory, long KeptBytes)
 {
     private const long Gibibyte = 1 << 30;
 
@@ -22,7 +23,11 @@ internal sealed record ReflinkSupport(bool HasReflinks, string? FileDirectory)
             File.WriteAllBytes(path, []);
             using FileHandle file = FileHandle.Open(path, FileAccess.ReadWrite);
             File.Delete(path);
-            return new(!FileExtents.IsNotSupported(file.CloneFrom(file, 0, 0)), FileDirectoryOf(root));
+
+            // ZFS clones only data that it has written out, and never tells which blocks are shared.
+            return new(
+                !FileExtents.IsNotSupported(file.CloneFrom(file, 0, 0)) && file.HasExtentMap(),
+                FileDirectoryOf(root), DiskReserve.BesideReplicas(new DriveInfo(root).TotalSize));
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
@@ -47,7 +52,7 @@ internal sealed record ReflinkSupport(bool HasReflinks, string? FileDirectory)
 
         // The other half stays with the host. Snapshots take a fifth of a disk.
         long gibibytes = Math.Max(spareBytes / 2, replicaBytes * 5 / 4) / Gibibyte + 1;
-        if (FileDirectory is null || (gibibytes + 1) * Gibibyte > spareBytes)
+        if (FileDirectory is null || (gibibytes * Gibibyte) + KeptBytes > spareBytes)
         {
             return $"install a blank device, and add it: qublk disk add DEVICE --replaces {disk.Name}";
         }

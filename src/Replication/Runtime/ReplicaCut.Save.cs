@@ -38,21 +38,24 @@ public sealed partial class ReplicaCut
 
         async Task<SaveMethod> WriteAsync(SnapshotWriter writer, bool hasSums)
         {
-            bool isCloned = await CloneAsync(writer, cancellationToken).ConfigureAwait(false);
+            List<ByteRange>? refused = await CloneAsync(writer, cancellationToken).ConfigureAwait(false);
+            bool isCloned = refused is not null;
 
             // Where nothing has changed, the predecessor's checksums tell of lost data.
             IReadOnlyList<ByteRange> data =
                 await ListDataAsync(verified: hasSums ? changed : null).ConfigureAwait(false);
-            if (isCloned)
+            if (refused is not null)
             {
                 long cloned = SnapshotWriter.ClonedOf(SizeBytes);
                 List<ByteRange> rest = DataRanges.Union(
                     await OnLoopAsync(_driver.Overlay.Changed).ConfigureAwait(false),
                     cloned < SizeBytes ? [new ByteRange(cloned, SizeBytes - cloned)] : []);
+                rest = DataRanges.Union(rest, DataRanges.Common(data, refused));
                 await this.ReadEachAsync(rest, writer.Put, pace, cancellationToken).ConfigureAwait(false);
             }
             else
             {
+                writer.Empty(SizeBytes); // A refused clone may have left a part of its range.
                 await this.RequireSpaceAsync(data, SpaceBytes, pace, cancellationToken).ConfigureAwait(false);
             }
 
@@ -72,10 +75,11 @@ public sealed partial class ReplicaCut
         }
     }
 
-    // False if the filesystem cannot clone, or there is nothing to clone.
-    private async Task<bool> CloneAsync(SnapshotWriter writer, CancellationToken cancellationToken)
+    // Returns the steps that the filesystem has refused; null if it refuses the first, or there is none.
+    private async Task<List<ByteRange>?> CloneAsync(
+        SnapshotWriter writer, CancellationToken cancellationToken)
     {
-        bool isPossible = false;
+        List<ByteRange>? refused = null;
         long data = 0;
         foreach (ByteRange step in SnapshotWriter.StepsOf(_table.Written(), SizeBytes))
         {
@@ -85,16 +89,28 @@ public sealed partial class ReplicaCut
             }
 
             cancellationToken.ThrowIfCancellationRequested();
-            if (!await UseImageAsync(image => TryClone(image, step)).ConfigureAwait(false))
+            if (await UseImageAsync(image => TryClone(image, step)).ConfigureAwait(false))
             {
-                return isPossible ? throw new SnapshotException("the filesystem has stopped cloning") : false;
+                refused ??= [];
+            }
+            else if (refused is null)
+            {
+                return null;
+            }
+            else
+            {
+                refused.Add(step);
             }
 
-            isPossible = Problem is null ? true : throw Dropped();
+            if (Problem is not null)
+            {
+                throw Dropped();
+            }
+
             data = await UseImageAsync(image => image.NextData(step.EndBytes)).ConfigureAwait(false);
         }
 
-        return isPossible;
+        return refused;
 
         bool TryClone(FileHandle image, ByteRange step)
         {

@@ -103,6 +103,7 @@ public sealed class ReplicaFiles : IDisposable
             metadata = BlockImage.Open(metadataPath, readOnly: false, DirectMode.Auto);
             Superblock? superblock = ReplicaStore.TryReadSuperblock(path);
             image = superblock is null ? image : Fitting(image, superblock.LogicalBlockBytes, direct);
+            _ = image.WhileOpen(Xfs.LimitReservations);
             checksums = superblock?.Options.HasFlag(StoreOptions.Checksums) == true
                 ? OpenChecksums(path) : null;
             string livePath = superblock is null ? ""

@@ -59,13 +59,20 @@ public sealed partial class SavedImage
     internal IEnumerable<ByteRange> GrainsSharedWith(string otherPath) =>
         DataRanges.WholeGrains(FileExtents.Common(_path, otherPath));
 
-    /// <summary>Makes a file share its blocks below a size, which must be whole grains.</summary>
-    internal void CloneInto(FileHandle file, long sizeBytes)
+    /// <summary>
+    /// Gives an empty file its bytes below a size, in whole grains. What cannot be shared is copied.
+    /// </summary>
+    internal void CloneInto(SnapshotWriter writer, long sizeBytes)
     {
-        if (!SnapshotWriter.StepsOf(Data(), sizeBytes)
-            .All(step => SnapshotWriter.TryClone(file, _file, step)))
+        byte[]? buffer = null;
+        foreach (ByteRange piece in DataRanges.Pieces(
+            SnapshotWriter.StepsOf(Data(), sizeBytes).Where(step => !writer.TryClone(_file, step)),
+            IFrozenImage.MaxReadBytes))
         {
-            throw new SnapshotException($"the filesystem cannot share the blocks of {_path}");
+            buffer ??= new byte[IFrozenImage.MaxReadBytes];
+            Memory<byte> bytes = buffer.AsMemory(0, (int)piece.LengthBytes);
+            _ = UseFile(file => Read(file, piece.OffsetBytes, bytes));
+            writer.Put(piece.OffsetBytes, bytes.Span);
         }
     }
 
@@ -76,7 +83,7 @@ public sealed partial class SavedImage
         using FileHandle image = FileHandle.Open(imagePath, FileAccess.ReadWrite);
         long cloned = SnapshotWriter.ClonedOf(SizeBytes);
         image.MarkShared();
-        CloneInto(image, cloned);
+        CloneInto(new SnapshotWriter(image, _sums!, _ => true), cloned); // It writes no checksums.
         byte[] rest = new byte[SizeBytes - cloned];
         Write(
             image, rest.AsSpan(0, rest.Length == 0 ? 0 : UseFile(file => Read(file, cloned, rest))), cloned);

@@ -66,7 +66,7 @@ public sealed class SnapshotCopy(IFrozenImage source, byte[] versions)
         SnapshotWriter writer, List<ByteRange> changed, IReadOnlyList<ByteRange> data)
     {
         long size = _table.SizeBytes, cloned = SnapshotWriter.ClonedOf(Math.Min(size, Neighbour!.SizeBytes));
-        writer.CloneAll(Neighbour, cloned);
+        Neighbour.CloneInto(writer, cloned);
         List<ByteRange> stale = DataRanges.Union(
             DataRanges.Common(changed, [new(0, size)]), cloned < size ? [new(cloned, size - cloned)] : []);
         ByteRange[] holes = [.. DataRanges.Without(stale, data)];

@@ -32,6 +32,8 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
         try
         {
             using FileHandle image = Create(imagePath, []), sums = Create(sumsPath, []);
+            _ = Xfs.LimitReservations(image);
+            _ = Xfs.LimitReservations(sums);
             bool hasSums = earlier?.Sums is { } theirs && TryClone(sums, theirs, new ByteRange(0, 0));
             Check(sums.Truncate(SnapshotChecksums.LengthOf(table.SizeBytes)), "extend");
             Check(image.Truncate(table.SizeBytes), "extend");
@@ -72,11 +74,15 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
     public static long ClonedOf(long sizeBytes) =>
         sizeBytes / StoreFormat.GrainBytes * StoreFormat.GrainBytes;
 
-    /// <summary>False if the files cannot share blocks. A length of 0 clones all of the source.</summary>
+    /// <summary>
+    /// False if the files cannot share all of the range. A length of 0 clones all of the source.
+    /// </summary>
     public static bool TryClone(FileHandle file, FileHandle source, ByteRange range)
     {
+        // ZFS answers EAGAIN for data that it has not written out yet.
         int result = file.CloneFrom(source, range.OffsetBytes, range.LengthBytes);
-        Check(FileExtents.IsNotSupported(result) ? 0 : result, "clone blocks into");
+        bool isRefused = FileExtents.IsNotSupported(result) || result == -Errno.EAGAIN;
+        Check(isRefused ? 0 : result, "clone blocks into");
         return result >= 0;
     }
 
@@ -92,8 +98,12 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
     /// <summary>Makes a range share the blocks of another file; false if it cannot.</summary>
     public bool TryClone(FileHandle source, ByteRange range) => TryClone(image, source, range);
 
-    /// <summary>Makes the image share all blocks of a snapshot below a size.</summary>
-    public void CloneAll(SavedImage source, long sizeBytes) => source.CloneInto(image, sizeBytes);
+    /// <summary>Makes all of the image a hole, also on a filesystem that cannot punch holes.</summary>
+    public void Empty(long sizeBytes)
+    {
+        Check(image.Truncate(0), "empty");
+        Check(image.Truncate(sizeBytes), "extend");
+    }
 
     /// <summary>Makes a range hold some bytes, up to 1 MiB that begin with a block of 4 KiB.</summary>
     public void Put(long offsetBytes, ReadOnlySpan<byte> bytes)

@@ -12,6 +12,7 @@ public static class FileExtents
 
     // struct fiemap and struct fiemap_extent, in words of 64 bits.
     private const int HeadWords = 4, ExtentWords = 7, ExtentsAtOnce = 1024;
+    private const int MapWords = HeadWords + ExtentsAtOnce * ExtentWords;
     private const int PhysicalAt = 1, LengthAt = 2, FlagsAt = 5;
     private const uint Shared = 0x2000, Encoded = 0x8;
 
@@ -40,6 +41,10 @@ public static class FileExtents
     /// </summary>
     public static bool IsNotSupported(int result) =>
         -result is Errno.EOPNOTSUPP or Errno.EXDEV or Errno.EINVAL or Errno.ENOTTY or Errno.ENOSYS;
+
+    /// <summary>Whether the filesystem tells where a file's blocks lie, and so which are shared.</summary>
+    public static bool HasExtentMap(this FileHandle file) =>
+        !IsNotSupported(Map(file, 0, new long[MapWords]));
 
     /// <summary>
     /// The room that a file takes beyond what another has at the same offsets. Over a chain of clones, each
@@ -88,7 +93,7 @@ public static class FileExtents
     // Ascending. A filesystem that has no map shares nothing.
     private static IEnumerable<Extent> SharedIn(FileHandle file)
     {
-        long[] map = new long[HeadWords + ExtentsAtOnce * ExtentWords];
+        long[] map = new long[MapWords];
         long from = 0;
         for (int count = ExtentsAtOnce; count == ExtentsAtOnce;)
         {
@@ -108,12 +113,13 @@ public static class FileExtents
         }
     }
 
+    // Returns the number of extents, or −errno.
     private static unsafe int Map(FileHandle file, long fromBytes, long[] map)
     {
         (map[0], map[1], map[2], map[3]) = (fromBytes, long.MaxValue - fromBytes, 0, ExtentsAtOnce);
         fixed (long* words = map)
         {
-            return Libc.Ioctl(file.Fd, MapExtents, words) < 0 ? 0 : (int)(map[2] >> 32);
+            return Libc.Ioctl(file.Fd, MapExtents, words) < 0 ? Libc.LastError : (int)(map[2] >> 32);
         }
     }
 

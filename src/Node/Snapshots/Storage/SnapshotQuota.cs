@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Control;
+using Ublk.Node.Disks;
 
 namespace Ublk.Node.Snapshots.Storage;
 
@@ -49,14 +50,12 @@ internal readonly record struct SpaceUser(string Id, SpaceUse Use, DateTimeOffse
 internal sealed record SnapshotQuota(
     SnapshotRoom Room, long DiskBytes, long FreeBytes, IReadOnlyList<SpaceUser> Users)
 {
-    private const long MostReserveBytes = 1L << 30;
-
     // The disk is watched as if it filled at this rate.
     private const double BytesPerSecond = 4L << 30;
 
     public long LimitBytes => Room.BytesOf(DiskBytes);
 
-    public long ReserveBytes => Math.Min(MostReserveBytes, DiskBytes / 8);
+    public long ReserveBytes => DiskReserve.ForWrites(DiskBytes);
 
     /// <summary>Whether the volumes' writes need the room.</summary>
     public bool IsDiskFull => FreeBytes < ReserveBytes;

@@ -321,8 +321,9 @@ internal sealed partial class SnapshotStore(
     {
         LoadDisks();
         VolumeRecord? asked = host.Metadata.State.VolumeWithId(volume);
-        SnapshotQuota quota = Quota(asked is not null && VolumePlaces.LocalOf(asked, host) is { } own
-            ? host.Replicas.DiskOf(new ReplicaName(asked.Id, own.Id)) : host.Replicas.Disks.First);
+        SnapshotQuota quota = SnapshotWatch.QuotaAfterRelease(
+            this, asked is not null && VolumePlaces.LocalOf(asked, host) is { } own
+                ? host.Replicas.DiskOf(new ReplicaName(asked.Id, own.Id)) : host.Replicas.Disks.First);
         return new SnapshotStoreReport(
             [.. Copies.Where(one => volume is null || one.Key.Volume == volume).Select(ReportOf)],
             quota.AvailableBytes) { Shortage = quota.Shortage, IsDiskFull = quota.IsDiskFull };

@@ -2,7 +2,9 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Disks;
 using Ublk.Node.Volumes;
+using Ublk.Uring.Native;
 
 namespace Ublk.Node.Snapshots.Storage;
 
@@ -19,6 +21,14 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
     [
         RepeatAsync(WatchAsync, ending), RepeatAsync(() => Task.Run(Count), ending), FindDisksAsync(ending),
     ];
+
+    /// <summary>The quota by which snapshots are dropped. What XFS only reserves is freed first.</summary>
+    public static SnapshotQuota QuotaAfterRelease(SnapshotStore store, NodeDisk disk)
+    {
+        SnapshotQuota quota = store.Quota(disk);
+        return quota.IsDiskFull && disk.IsReadable && Xfs.ReleaseReservations(disk.Folder)
+            ? store.Quota(disk) : quota;
+    }
 
     private async Task RepeatAsync(Func<Task<TimeSpan>> round, CancellationToken ending)
     {
@@ -64,7 +74,7 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
         store.EndLost();
         TimeSpan[] pauses = await Task.WhenAll(host.Replicas.Disks.All
             .Where(disk => disk.Health.State is DiskState.Ok or DiskState.Full)
-            .Select(disk => WatchAsync(store.Quota(disk))));
+            .Select(disk => WatchAsync(QuotaAfterRelease(store, disk))));
         return pauses.DefaultIfEmpty(TimeSpan.FromSeconds(1)).Min();
     }
 
