@@ -28,6 +28,7 @@ internal sealed class DurableWal(
     // that are already durable, it goes back to sleep well within this pause.
     private static readonly TimeSpan s_flusherPause = TimeSpan.FromMilliseconds(50);
 
+    private readonly IStateMachine _machine = machine;
     private readonly SemaphoreSlim _appending = new(1, 1);
     private volatile Exception? _cutFailure;
 
@@ -149,6 +150,26 @@ internal sealed class DurableWal(
         {
             _appending.Release();
         }
+    }
+
+    // The leader reads entries in order to send them, and gets the follower's reply as the result. A follower
+    // rejects a snapshot that it has already, as after a lost reply, and the library would send it for ever.
+    async ValueTask<TResult> IAuditTrail<IRaftLogEntry>.ReadAsync<TResult>(
+        ILogEntryConsumer<IRaftLogEntry, TResult> reader, long startIndex, long endIndex,
+        CancellationToken token)
+    {
+        bool isSnapshot = startIndex <= _machine.Snapshot?.Index;
+        TResult result = await ReadAsync(reader, startIndex, endIndex, token);
+        if (isSnapshot &&
+            result is Result<ReplicationStatus> { Value.Result: HeartbeatResult.Rejected } reply &&
+            reply.Term <= ((IPersistentState)this).Term)
+        {
+            // This counts for no majority, and the next message compares the logs.
+            ReplicationStatus installed = reply.Value with { Result = HeartbeatResult.Replicated };
+            return (TResult)(object)(reply with { Value = installed });
+        }
+
+        return result;
     }
 
     [UnsafeAccessor(UnsafeAccessorKind.StaticField, Name = "VirtualMemoryManagementFunc")]

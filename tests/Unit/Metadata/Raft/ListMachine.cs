@@ -15,6 +15,9 @@ internal sealed class ListMachine : IReplicatedMachine
     /// <summary>States loaded so far: at a start, and with snapshots from a leader.</summary>
     public int Loads { get; private set; }
 
+    /// <summary>How long a load takes, as on a slow disk.</summary>
+    public TimeSpan LoadTime { get; init; }
+
     /// <summary>A command that makes it break its promise, and throw.</summary>
     public static string Poison => "poison";
 
@@ -49,6 +52,7 @@ internal sealed class ListMachine : IReplicatedMachine
 
     public void Load(ReadOnlyMemory<byte> state)
     {
+        Thread.Sleep(LoadTime);
         lock (_lock)
         {
             Loads++;

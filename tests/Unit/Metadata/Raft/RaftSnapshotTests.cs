@@ -44,6 +44,20 @@ public sealed class RaftSnapshotTests
         Assert.All(cluster.Running, member => Assert.True(member.Machine.Loads > 0));
     }
 
+    [Fact]
+    public async Task AVoterThatAnswersASnapshotTooLateGetsTheEntriesAfterIt()
+    {
+        await using RaftTestCluster cluster = await RaftTestCluster.ThreeAsync(snapshotInterval: Interval);
+        Member leader = await cluster.LeaderAsync();
+        Member late = cluster.Running.First(member => member != leader);
+        await late.StopAsync();
+        await WriteAsync(cluster, Interval + 10);
+        RaftLogOptions options = cluster.Options(late);
+        await late.StartAsync(options, loadTime: options.RequestTimeout * 1.5);
+        Assert.Equal(Interval + 10, (await cluster.SettledAsync()).Distinct(StringComparer.Ordinal).Count());
+        Assert.True(late.Machine.Loads > 0, "it was told every entry");
+    }
+
     // The weakest place of the library: snapshots while much is written.
     [Fact]
     public async Task ManySnapshotsUnderLoadDoNoHarm()

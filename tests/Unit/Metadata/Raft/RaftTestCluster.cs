@@ -186,9 +186,9 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
 
         public RaftLog Log => _log ?? throw new InvalidOperationException("it is stopped");
 
-        public async Task StartAsync(RaftLogOptions options)
+        public async Task StartAsync(RaftLogOptions options, TimeSpan loadTime = default)
         {
-            Machine = new ListMachine();
+            Machine = new ListMachine { LoadTime = loadTime };
             _log = await RaftLog.StartAsync(options, Machine);
         }
 
