@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Ublk.Wire;
 
 namespace Ublk.Common;
 
@@ -85,7 +86,7 @@ internal sealed class Dialer(Func<Stream, Task<Stream>> greet) : IDisposable
                     var stream = new NetworkStream(socket, ownsSocket: true);
                     _untaken = new Handshake(socket, Task.Run(() => greet(stream), CancellationToken.None));
                     socket = null;
-                    _ = TidyAsync(_untaken);
+                    Background.Start("end of a handshake", TidyAsync(_untaken), CancellationToken.None);
                 }
 
                 return _untaken;

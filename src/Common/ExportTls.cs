@@ -5,6 +5,7 @@ using System.Security.Cryptography.X509Certificates;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Frontend.Nbd;
 using Ublk.Uring;
+using Ublk.Wire;
 using Ublk.Wire.Security;
 using Ublk.Wire.Sessions;
 
@@ -57,9 +58,9 @@ internal sealed class ExportTls : INbdTls, IPeerTrust
         // The handshake completes on the thread pool; the caller must continue on the loop.
         var isDone = new Signal();
         Task<TlsConnection> handshake = TlsConnection.AcceptAsync(connection, _options, _time);
-        _ = handshake.ContinueWith(
+        Background.Start("TLS handshake of an NBD client", handshake.ContinueWith(
             _ => _loop.Post(isDone.Set), CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously,
-            TaskScheduler.Default);
+            TaskScheduler.Default));
         await isDone.WaitAsync();
         try
         {

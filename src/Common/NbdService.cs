@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Frontend.Nbd;
 using Ublk.Uring;
+using Ublk.Wire;
 using Ublk.Wire.Blocks;
 using Ublk.Wire.Transport;
 
@@ -107,7 +108,7 @@ internal sealed class NbdService
     public IBlockTarget ShareTarget() => _server.Exports.Single().ShareTarget();
 
     /// <summary>Clients are served from now on.</summary>
-    public void Open() => _listening = _server.ListenAsync(_listener);
+    public void Open() => _listening = Background.WatchAsync("NBD listener", _server.ListenAsync(_listener));
 
     /// <inheritdoc cref="NbdServer.BeginStopAsync"/>
     public Task BeginStopAsync() => _server.BeginStopAsync();

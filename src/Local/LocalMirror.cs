@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
 using Ublk.Uring;
+using Ublk.Wire;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Local;
@@ -160,13 +161,13 @@ internal sealed class LocalMirror
     private void Report(int deviceId)
     {
         _latest = Lines(Target.Status());
-        _ = Task.Run(() =>
+        Background.Start("report of the mirror's replicas", Task.Run(() =>
         {
             lock (_writing)
             {
                 _run.WriteReplicas(deviceId, _latest);
             }
-        });
+        }));
     }
 
     private async Task<string> DescribeAsync()

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Ublk.Common;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
+using Ublk.Wire;
 
 namespace Ublk.Local;
 
@@ -23,7 +24,7 @@ internal sealed class LocalScrubs(
     {
         if (options.ScrubHours > 0)
         {
-            _running = RunAsync();
+            _running = Background.WatchAsync("schedule of scrubs", RunAsync());
         }
     }
 

@@ -3,6 +3,8 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using Ublk.Common;
 using Ublk.Replication.Runtime;
+using Ublk.Wire;
+using Ublk.Wire.Transport;
 
 namespace Ublk.Local;
 
@@ -43,7 +45,7 @@ internal sealed class MirrorControlSocket : IAsyncDisposable
         _listener = listener;
         _target = target;
         _time = time;
-        _running = Task.Run(AcceptAsync);
+        _running = Background.WatchAsync("control socket of the mirror", Task.Run(AcceptAsync), _end.Token);
     }
 
     /// <summary>Starts listening; replaces a socket left by a dead process.</summary>
@@ -110,9 +112,10 @@ internal sealed class MirrorControlSocket : IAsyncDisposable
         {
             while (true)
             {
-                Socket socket = await _listener.AcceptAsync(_end.Token);
+                Socket socket = await AcceptLoop.NextAsync(
+                    $"control socket {_path}", _listener.AcceptAsync, _time, _end.Token);
                 answering.RemoveAll(task => task.IsCompleted);
-                answering.Add(AnswerAsync(socket));
+                answering.Add(Background.WatchAsync("request to the mirror", AnswerAsync(socket)));
             }
         }
         catch (OperationCanceledException)

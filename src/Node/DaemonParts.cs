@@ -11,6 +11,7 @@ using Ublk.Node.Logging;
 using Ublk.Node.Monitoring;
 using Ublk.Node.Operations;
 using Ublk.Node.Snapshots.Scheduling;
+using Ublk.Wire;
 
 namespace Ublk.Node;
 
@@ -64,7 +65,7 @@ internal sealed class DaemonParts(
             context.WatchAsync(
                 "backup scheduler", ScheduleLoop.RunBackupsAsync(host, time, ending.Token), ending.Token),
             context.WatchAsync("load history", load.RunAsync(ending.Token), ending.Token));
-        _ = drills.ResumeAsync(host.Started);
+        Background.Start("resumption of a drill", drills.ResumeAsync(host.Started), ending.Token);
         return new DaemonParts(host, audit, admin, remote, monitoring, upkeep, ending);
     }
 

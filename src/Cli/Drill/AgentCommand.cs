@@ -56,7 +56,7 @@ internal static class AgentCommand
         var agent = new DrillAgent(settings.Run, settings.Drills, time);
         agent.Start(routes);
         using var ending = new CancellationTokenSource();
-        Task serving = AgentSocket.ServeAsync(listener, routes, ending.Token);
+        Task serving = AgentSocket.ServeAsync(listener, routes, time, ending.Token);
         new ServiceNotifier().Ready();
         Output.Note($"the drill agent is ready at {path}; drills: {ValueWords.Of(settings.Drills)}");
         Task first = await Task.WhenAny(serving, signals.NextAsync());

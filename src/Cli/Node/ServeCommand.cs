@@ -9,6 +9,7 @@ using Ublk.Node.Drills.Faults;
 using Ublk.Node.Hosting;
 using Ublk.Node.Logging;
 using Ublk.Uring;
+using Ublk.Wire;
 
 namespace Ublk.Cli.Node;
 
@@ -139,6 +140,7 @@ internal static class ServeCommand
         using ILoggerFactory logs =
             LogOutput.Create(settings.LogFormat, levels, () => opened?.Identity?.Name, time);
         ILogger log = logs.CreateLogger("qublk");
+        Background.Report = (problem, defect) => HostLog.BackgroundFailed(log, problem, defect);
         if (!ServingProcess.Protect())
         {
             HostLog.Unprotected(log);

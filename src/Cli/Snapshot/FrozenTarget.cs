@@ -1,6 +1,7 @@
 using System.Buffers;
 using Ublk.Replication.Snapshots;
 using Ublk.Uring;
+using Ublk.Wire;
 using Ublk.Wire.Blocks;
 
 namespace Ublk.Cli.Snapshot;
@@ -40,7 +41,8 @@ internal sealed class FrozenTarget(
         {
             // The image may block, or compute; neither belongs on the loop.
             BlockRequest read = request;
-            _ = Task.Run(() => ReadAsync(read, completion), CancellationToken.None);
+            Background.Start(
+                "read of a snapshot", Task.Run(() => ReadAsync(read, completion), CancellationToken.None));
             return;
         }
 

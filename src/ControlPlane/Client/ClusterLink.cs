@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Client;
 
@@ -57,7 +58,7 @@ internal sealed class ClusterLink(AccessFile file, TimeProvider time) : IAdminLi
         finally
         {
             await race.CancelAsync();
-            _ = CloseAsync(running);
+            Background.Start("closing of spare connections", CloseAsync(running), CancellationToken.None);
         }
 
         IEnumerable<string> problems =

@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Replication.Snapshots;
+using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Client;
 
@@ -28,7 +29,7 @@ internal sealed class SnapshotReading : IFrozenImage
     {
         (_cluster, View, _time) = (cluster, view, time);
         Mark = SnapshotRules.Mark(view.Mark);
-        _renewing = RenewAsync(_closing.Token);
+        _renewing = Background.WatchAsync("renewal of a reading", RenewAsync(_closing.Token), _closing.Token);
     }
 
     /// <summary>What is read, from where, and of which time.</summary>
@@ -80,7 +81,7 @@ internal sealed class SnapshotReading : IFrozenImage
         }
 
         await _closing.CancelAsync();
-        await _renewing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _renewing;
         _closing.Dispose();
         using var limit = new CancellationTokenSource(s_closeLimit, _time);
         await _cluster.CallAsync(DataApi.CloseReading.For(View.Id), limit.Token)

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Ublk.Common;
 using Ublk.ControlPlane.Raft;
 using Ublk.Uring.Native;
+using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -132,7 +133,7 @@ internal sealed partial class ClusterMetadata
         }
 
         _part = new Part(log, machine);
-        _ = TendAsync(log);
+        Background.Start("watch of the metadata's log", TendAsync(log), _ending.Token);
         _logger.PartBegun();
     }
 

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Ublk.Common;
 using Ublk.ControlPlane.Raft;
+using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -41,7 +42,7 @@ internal sealed class VoterReconciler : IAsyncDisposable
         _time = time;
         _began = time.GetTimestamp();
         _logger = logger;
-        _running = Task.Run(RunAsync);
+        _running = Background.WatchAsync("choice of voters", Task.Run(RunAsync));
     }
 
     /// <summary>Starts the keeper.</summary>
@@ -119,7 +120,7 @@ internal sealed class VoterReconciler : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _ending.CancelAsync();
-        await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _running;
     }
 
     private async Task RunAsync()

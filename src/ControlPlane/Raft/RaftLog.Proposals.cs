@@ -1,4 +1,5 @@
 using DotNext.Net.Cluster.Consensus.Raft;
+using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Raft;
 
@@ -87,7 +88,7 @@ internal sealed partial class RaftLog
         // If the entry was applied, the command succeeded, whatever ended the wait.
         if (proposal.Answer is { } answer)
         {
-            _ = TellCommittedAsync();
+            Background.Start("report of a commit", TellCommittedAsync(), _ending.Token);
             return answer;
         }
 
@@ -103,7 +104,17 @@ internal sealed partial class RaftLog
 
     // Followers learn of a commit with the next message. Without this, that is a heartbeat half an election
     // timeout later, and a request made through a follower would wait for it.
-    private async Task TellCommittedAsync() => await _raft.ForceReplicationAsync(_ending.Token);
+    private async Task TellCommittedAsync()
+    {
+        try
+        {
+            await _raft.ForceReplicationAsync(_ending.Token);
+        }
+        catch (Exception failure) when (failure is LeaderOperationException or OperationCanceledException)
+        {
+            // The leadership has ended, and the next leader tells the followers.
+        }
+    }
 
     // The term and the token of this voter's leadership, once its first entry is applied.
     private async Task<(long Term, CancellationToken Leadership)> LeadAsync(

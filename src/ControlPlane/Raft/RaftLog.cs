@@ -4,6 +4,7 @@ using System.Threading.Channels;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Threading;
+using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Raft;
 
@@ -126,7 +127,8 @@ internal sealed partial class RaftLog : IAsyncDisposable
 
             await log._raft.StartAsync(cancellationToken);
             log._watching = log.WatchAsync();
-            log._telling = log.TellAsync();
+            log._telling =
+                Background.WatchAsync("report of leaders", log.TellAsync(), CancellationToken.None);
             return log;
         }
         catch (Exception failure)
@@ -170,7 +172,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
             await log._raft.DisposeAsync();
             await log._wal.DisposeAsync();
             _ = log._leaderships.Writer.TryComplete();
-            await log._telling.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await log._telling;
             log._ending.Dispose();
             log._voters.Dispose();
         }
@@ -246,7 +248,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
         if (Interlocked.CompareExchange(ref _fault, fault, null) is null)
         {
             _faulted.SetResult(fault);
-            _ = _ending.CancelAsync();
+            Background.Start("stop of the metadata's log", _ending.CancelAsync());
         }
     }
 

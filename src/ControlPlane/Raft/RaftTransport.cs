@@ -6,7 +6,9 @@ using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
 using Ublk.Common;
+using Ublk.Wire;
 using Ublk.Wire.Ids;
+using Ublk.Wire.Transport;
 
 namespace Ublk.ControlPlane.Raft;
 
@@ -22,8 +24,6 @@ internal readonly record struct VoterRoute(EndPoint EndPoint, NodeId? Node);
 internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeSpan> limitOf)
     : IConnectionFactory, IConnectionListenerFactory, IConnectionListener
 {
-    private static readonly TimeSpan s_acceptPause = TimeSpan.FromMilliseconds(100);
-
     private readonly RaftTls? _tls =
         options.Tls is { } tls ? new RaftTls(tls, options.MaySpeak, options.MayOlderSpeak) : null;
 
@@ -69,32 +69,9 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
         return ValueTask.FromResult<IConnectionListener>(this);
     }
 
-    public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default)
-    {
-        while (true)
-        {
-            try
-            {
-                Stream stream = StreamOf(await _listener!.AcceptAsync(cancellationToken));
-                Task handshake = Task.CompletedTask;
-                if (stream is SslStream secure)
-                {
-                    handshake = _tls!.AcceptAsync(secure);
-                }
-
-                var connection =
-                    new Connection(new RaftStream(stream, handshake, () => Timeout.InfiniteTimeSpan));
-                _accepted[connection] = connection.Closed;
-                _ = ForgetAsync(connection);
-                return connection;
-            }
-            catch (Exception failure) when (failure is SocketException or IOException)
-            {
-                // After an exception the library would never accept again.
-                await Task.Delay(s_acceptPause, options.Time, cancellationToken);
-            }
-        }
-    }
+    // After an exception the library would never accept again.
+    public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default) =>
+        await AcceptLoop.NextAsync("port of the metadata's log", TakeAsync, options.Time, cancellationToken);
 
     public ValueTask UnbindAsync(CancellationToken cancellationToken = default) => ValueTask.CompletedTask;
 
@@ -109,6 +86,21 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
 
         await Task.WhenAll(_accepted.Values).WaitAsync(options.RequestTimeout, options.Time)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    private async ValueTask<Connection> TakeAsync(CancellationToken cancellationToken)
+    {
+        Stream stream = StreamOf(await _listener!.AcceptAsync(cancellationToken));
+        Task handshake = Task.CompletedTask;
+        if (stream is SslStream secure)
+        {
+            handshake = _tls!.AcceptAsync(secure);
+        }
+
+        var connection = new Connection(new RaftStream(stream, handshake, () => Timeout.InfiniteTimeSpan));
+        _accepted[connection] = connection.Closed;
+        Background.Start("connection of a voter", ForgetAsync(connection), CancellationToken.None);
+        return connection;
     }
 
     private async Task<Dialed> DialAsync(EndPoint voter, CancellationToken cancellationToken)

@@ -1,6 +1,7 @@
-using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Uring;
+using Ublk.Wire;
+using Ublk.Wire.Transport;
 
 namespace Ublk.Frontend.Nbd;
 
@@ -15,9 +16,6 @@ public sealed class NbdServer
     public const int MaxExports = 256;
 
     private static readonly TimeSpan s_tick = TimeSpan.FromMilliseconds(500);
-
-    /// <summary>Pause before the next accept if the system is out of file descriptors.</summary>
-    private static readonly TimeSpan s_acceptPause = TimeSpan.FromMilliseconds(100);
 
     private readonly Loop _loop;
     private readonly TimeProvider _time;
@@ -107,24 +105,10 @@ public sealed class NbdServer
     /// </summary>
     public async Task ListenAsync(IConnectionListener listener)
     {
-        while (true)
+        string name = $"NBD export at {listener.EndPoint}";
+        while (await AcceptLoop.NextAsync(name, listener.AcceptAsync, _time).ConfigureAwait(false)
+            is { } connection)
         {
-            ConnectionContext? connection;
-            try
-            {
-                connection = await listener.AcceptAsync().ConfigureAwait(false);
-            }
-            catch (SocketException)
-            {
-                await Task.Delay(s_acceptPause, _time).ConfigureAwait(false);
-                continue;
-            }
-
-            if (connection is null)
-            {
-                return;
-            }
-
             await _loop.InvokeAsync(() => Begin(connection)).ConfigureAwait(false);
         }
     }
@@ -206,7 +190,7 @@ public sealed class NbdServer
         {
             RefusedCount++;
             connection.Abort(new ConnectionAbortedException("too many connections, or server shutdown"));
-            _ = connection.DisposeAsync().AsTask();
+            Background.Start("refusal of an NBD client", connection.DisposeAsync().AsTask());
             return false;
         }
 

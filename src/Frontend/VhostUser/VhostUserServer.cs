@@ -1,6 +1,8 @@
 using System.Net.Sockets;
 using Ublk.Uring;
 using Ublk.Uring.Native;
+using Ublk.Wire;
+using Ublk.Wire.Transport;
 
 namespace Ublk.Frontend.VhostUser;
 
@@ -38,7 +40,7 @@ public sealed class VhostUserServer : IAsyncDisposable
     public VhostUserServer(Socket listener, Loop loop, VhostUserExport export, TimeProvider time)
     {
         (_listener, _loop, _export, _time, _timer) = (listener, loop, export, time, new LoopTimer(Tick));
-        _accepting = AcceptAsync(_ending.Token);
+        _accepting = Background.WatchAsync("vhost-user listener", AcceptAsync(_ending.Token), _ending.Token);
     }
 
     /// <summary>Whether a front-end is connected, or has left requests in flight.</summary>
@@ -58,7 +60,7 @@ public sealed class VhostUserServer : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _ending.CancelAsync().ConfigureAwait(false);
-        await _accepting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _accepting.ConfigureAwait(false);
         _listener.Dispose();
         await _serving.ConfigureAwait(false);
         await _closing.ConfigureAwait(false);
@@ -67,25 +69,19 @@ public sealed class VhostUserServer : IAsyncDisposable
 
     private async Task AcceptAsync(CancellationToken ended)
     {
+        string name = $"vhost-user socket {_listener.LocalEndPoint}";
         while (true)
         {
-            try
+            Socket socket =
+                await AcceptLoop.NextAsync(name, _listener.AcceptAsync, _time, ended).ConfigureAwait(false);
+            if (await RefusalAsync(ended).ConfigureAwait(false) is { } why)
             {
-                Socket socket = await _listener.AcceptAsync(ended).ConfigureAwait(false);
-                if (await RefusalAsync(ended).ConfigureAwait(false) is { } why)
-                {
-                    socket.Dispose();
-                    _export.Warn($"a vhost-user client was refused, because {why}");
-                }
-                else
-                {
-                    _serving = ServeAsync(socket, ended);
-                }
+                socket.Dispose();
+                _export.Warn($"a vhost-user client was refused, because {why}");
             }
-            catch (SocketException failure)
+            else
             {
-                _export.Warn($"a vhost-user client could not be accepted: {failure.Message}");
-                await Task.Delay(s_endLimit, _time, ended).ConfigureAwait(false);
+                _serving = Background.WatchAsync("vhost-user session", ServeAsync(socket, ended), ended);
             }
         }
     }

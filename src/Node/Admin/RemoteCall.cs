@@ -2,6 +2,7 @@ using Microsoft.AspNetCore.Http;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Wire;
 
 namespace Ublk.Node.Admin;
 
@@ -20,7 +21,7 @@ internal sealed class RemoteCall : IAsyncDisposable
     public RemoteCall(AccessRecord access, Caller caller, IRemoteNode node, TimeProvider time)
     {
         (_access, Caller, _node, _time) = (access, caller, node, time);
-        _watching = WatchAsync();
+        _watching = Background.WatchAsync("watch of a remote call's access", WatchAsync());
     }
 
     public Caller Caller { get; }
@@ -58,7 +59,7 @@ internal sealed class RemoteCall : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _over.CancelAsync();
-        await _watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _watching;
         _over.Dispose();
         _revoked.Dispose();
     }

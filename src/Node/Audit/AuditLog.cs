@@ -2,6 +2,7 @@ using System.Threading.Channels;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Uring.Native;
+using Ublk.Wire;
 
 namespace Ublk.Node.Audit;
 
@@ -55,7 +56,7 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
     {
         _node = (node, nonce);
         Add("daemon-started", node, $"the daemon has started, version {ProgramVersion.Text}");
-        _writing = Task.Run(WriteAsync);
+        _writing = Background.WatchAsync("writer of the audit log", Task.Run(WriteAsync));
     }
 
     /// <summary>Writes what waits, as far as the disk lets it.</summary>

@@ -9,6 +9,7 @@ using Ublk.Node.Operations;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Runtime;
 using Ublk.Uring.Native;
+using Ublk.Wire;
 
 namespace Ublk.Node.Drills;
 
@@ -81,7 +82,7 @@ internal sealed class DrillParticipant(DrillContext services)
     /// <summary>Ends any fault on this node.</summary>
     public Task StopAsync(DrillStop stop)
     {
-        _ = _slot.EndAsync(DrillAgent.Stopped);
+        Background.Start("end of a drill's fault", _slot.EndAsync(DrillAgent.Stopped));
         return DrillContext.ProblemOfAsync(_agent.AskAsync(DrillRpcs.Stop, stop));
     }
 
@@ -159,9 +160,9 @@ internal sealed class DrillParticipant(DrillContext services)
         long deadlineNs = BootClock.NowNs + request.FaultNs;
 
         // The second holder of a freeze: this daemon wakes at the deadline even if its agent has died.
-        _ = FollowAsync(request,
+        Background.Start("watch of a drill's fault", FollowAsync(request,
             request.Scenario.Harm == Harm.Freeze ? new SignalTimer(ProcessSignal.Continue, deadlineNs) : null,
-            isResumed: false);
+            isResumed: false));
         if (request.Scenario.IsHeldByAgent)
         {
             _ = await _agent.AskAsync(DrillRpcs.Arm, WithLocal(request, deadlineNs));

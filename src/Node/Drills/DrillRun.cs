@@ -4,6 +4,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Drills.Faults;
 using Ublk.Node.Drills.Reports;
 using Ublk.Uring.Native;
+using Ublk.Wire;
 
 namespace Ublk.Node.Drills;
 
@@ -235,7 +236,8 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
         if (Volatile.Read(ref _abort) is null)
         {
             // The fault itself may swallow the answer. One that never began shows as not proven.
-            _ = services.TryAsync(_request.Roles.Holder, DrillRpcs.Begin, _request);
+            Background.Start(
+                "start of a fault", services.TryAsync(_request.Roles.Holder, DrillRpcs.Begin, _request));
         }
     }
 

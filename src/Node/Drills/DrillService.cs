@@ -7,6 +7,7 @@ using Ublk.Node.Drills.Agent;
 using Ublk.Node.Drills.History;
 using Ublk.Node.Drills.Reports;
 using Ublk.Node.Operations;
+using Ublk.Wire;
 
 namespace Ublk.Node.Drills;
 
@@ -235,7 +236,8 @@ internal sealed class DrillService
             throw;
         }
 
-        _ = Task.Run(() => run.RunAsync(isResumed: false, _ending), CancellationToken.None);
+        Background.Start(
+            "drill", Task.Run(() => run.RunAsync(isResumed: false, _ending), CancellationToken.None));
         return run.View;
     }
 

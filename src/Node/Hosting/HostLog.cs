@@ -21,4 +21,7 @@ internal static partial class HostLog
 
     [LoggerMessage(34, LogLevel.Error, "the audit log cannot be written, and loses records: {Problem}")]
     public static partial void Unaudited(ILogger log, string problem);
+
+    [LoggerMessage(35, LogLevel.Error, "{Problem}")]
+    public static partial void BackgroundFailed(ILogger log, string problem, Exception? defect);
 }

@@ -5,6 +5,7 @@ using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Node.Peers;
+using Ublk.Wire;
 
 namespace Ublk.Node.Hosting;
 
@@ -43,12 +44,17 @@ internal sealed class NodeArrival(
             Node = Self.Node, Nonce = 0, HasDevices = false, IsPausing = true, Heard = [], Volumes = [],
         };
         string[] voters = [.. known?.Voters.Where(voter => voter != Self.Address) ?? []];
-        _ = Task.WhenAll(voters.Select(voter => peers.TellAsync(voter, beat)));
+        Background.Start("first heartbeat", TellVotersAsync());
         bool hasVolumes = known?.State.Volumes.Any(one => one.AttachmentOn(Self.Node) is not null) == true;
         if (hasVolumes)
         {
-            _heard = Guard.HearAddressesAsync(voters);
+            _heard = Background.WatchAsync("query of addresses", Guard.HearAddressesAsync(voters));
         }
+
+        // A voter that is down gets a later heartbeat.
+        async Task TellVotersAsync() =>
+            await Task.WhenAll(voters.Select(voter => peers.TellAsync(voter, beat)))
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>The last check before the node's volumes are resumed.</summary>

@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Audit;
 using Ublk.Node.Logging;
+using Ublk.Wire;
 
 namespace Ublk.Node.Hosting;
 
@@ -17,15 +18,8 @@ internal sealed record NodeContext(
     public LogLevels Levels { get; init; } = new(Time);
 
     /// <summary>Awaits a loop without which the daemon would only seem to work. Its fault is fatal.</summary>
-    public async Task WatchAsync(string name, Task loop, CancellationToken ending)
-    {
-        try
-        {
-            await loop;
-        }
-        catch (Exception failure) when (!ending.IsCancellationRequested)
-        {
-            OnFault(new InvalidOperationException($"its {name} has failed: {failure.Message}", failure));
-        }
-    }
+    public Task WatchAsync(string name, Task loop, CancellationToken ending) => Background.WatchAsync(
+        loop,
+        cause => OnFault(new InvalidOperationException($"its {name} has failed: {cause.Message}", cause)),
+        ending);
 }

@@ -6,6 +6,7 @@ using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Hosting;
 using Ublk.Node.Logging;
+using Ublk.Wire;
 
 namespace Ublk.Node.Operations;
 
@@ -82,7 +83,7 @@ internal sealed class ControlLoop : IAsyncDisposable
 
             if (node.Control.Failovers.IsAnyOpen && _timing.IsCompleted)
             {
-                _timing = TimeFailoversAsync(node);
+                _timing = Background.WatchAsync("timing of failovers", TimeFailoversAsync(node));
             }
 
             // Only right after a heartbeat, because a new period starts the timer anew.
@@ -137,7 +138,7 @@ internal sealed class ControlLoop : IAsyncDisposable
                     : new FailOverVolumes([.. actions.Select(CommandOf)]));
             for (int part = 0; part < actions.Length; part++)
             {
-                _ = EndAsync(node, actions[part], proposed, part);
+                Background.Start("end of a failover", EndAsync(node, actions[part], proposed, part));
             }
         }
     }

@@ -2,6 +2,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.State;
+using Ublk.Wire;
 
 namespace Ublk.Node.Volumes;
 
@@ -66,7 +67,9 @@ internal sealed class ConfigurationFollower(
 
         if (served.Number < recorded.Number && _change is not { IsCompleted: false })
         {
-            _change = ReconfigureAsync(attached, recorded, volume.Configuration.SizeBytes);
+            _change = Background.WatchAsync(
+                $"change of the replicas of volume {attachment.Name}",
+                ReconfigureAsync(attached, recorded, volume.Configuration.SizeBytes));
         }
 
         return true;

@@ -5,6 +5,7 @@ using Ublk.Common;
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Store;
 using Ublk.Uring;
+using Ublk.Wire;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Security;
 using Ublk.Wire.Sessions;
@@ -120,7 +121,13 @@ internal sealed class NodeLoops
     }
 
     /// <summary>Accepts connections. Assign replicas to loops first, or peers will not find them.</summary>
-    public void Open() => _accepting = _acceptor?.ListenAsync(_listener!) ?? _accepting;
+    public void Open()
+    {
+        if (_acceptor is not null)
+        {
+            _accepting = Background.WatchAsync("replica port", _acceptor.ListenAsync(_listener!));
+        }
+    }
 
     /// <summary>The TLS server name of connections for a volume.</summary>
     public static string NameOf(VolumeId volume) => $"{NamePrefix}{volume}";

@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.Wire;
 
 namespace Ublk.Node.Volumes;
 
@@ -20,7 +21,7 @@ internal sealed class VolumeFreezes(VolumeHook hook, VolumeRunDirectory run, Tim
         foreach ((string volume, string? device, string? nbd) in run.Frozen())
         {
             Freeze freeze = Begin(volume, "");
-            _ = EndAsync(volume, freeze, device, nbd);
+            Background.Start($"thaw of volume {volume}", EndAsync(volume, freeze, device, nbd));
         }
     }
 
@@ -54,7 +55,7 @@ internal sealed class VolumeFreezes(VolumeHook hook, VolumeRunDirectory run, Tim
             throw;
         }
 
-        _ = EndLaterAsync();
+        Background.Start($"thaw of volume {volume}", EndLaterAsync());
 
         async Task EndLaterAsync()
         {

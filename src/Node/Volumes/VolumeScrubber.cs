@@ -4,6 +4,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.State;
+using Ublk.Wire;
 
 namespace Ublk.Node.Volumes;
 
@@ -35,7 +36,7 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
             IsRunning = true, BeganAt = now, Result = null,
         };
         (State, _isStopped) = (begun, false);
-        _ = ScrubAsync(volume, begun);
+        Background.Start($"scrub of volume {Name}", ScrubAsync(volume, begun));
     }
 
     public void Stop() => _isStopped = true;
@@ -68,6 +69,12 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
         catch (InvalidOperationException refused)
         {
             ended = ended with { Result = refused.Message, IsClean = false, IsBrokenOff = true };
+        }
+        catch (Exception failure)
+        {
+            // Otherwise the scrub would count as running for ever.
+            State = ended with { Result = failure.Message, IsClean = false, IsBrokenOff = true };
+            throw;
         }
 
         State = ended;

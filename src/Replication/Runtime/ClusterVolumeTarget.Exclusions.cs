@@ -1,5 +1,6 @@
 using Ublk.Replication.Primary;
 using Ublk.Replication.State;
+using Ublk.Wire;
 
 namespace Ublk.Replication.Runtime;
 
@@ -88,7 +89,10 @@ public sealed partial class ClusterVolumeTarget
             ? $"it could go on without its absent replicas, but the metadata must agree: {problem}" : Problem;
     }
 
-    private void AskLog(Func<Task> ask, Action onDone, Action<string> onFailed) => _ = Task.Run(async () =>
+    private void AskLog(Func<Task> ask, Action onDone, Action<string> onFailed) =>
+        Background.Start("request to the metadata", Task.Run(() => AskLogAsync(ask, onDone, onFailed)));
+
+    private async Task AskLogAsync(Func<Task> ask, Action onDone, Action<string> onFailed)
     {
         Action then = onDone;
         try
@@ -106,5 +110,5 @@ public sealed partial class ClusterVolumeTarget
         {
             await Task.Delay(_options.Tick, _time).ConfigureAwait(false);
         }
-    });
+    }
 }

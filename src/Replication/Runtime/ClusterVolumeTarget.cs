@@ -1,6 +1,7 @@
 using Ublk.Replication.Primary;
 using Ublk.Replication.State;
 using Ublk.Uring;
+using Ublk.Wire;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 
@@ -113,12 +114,18 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
         Writer.CloseAll(CloseReason.Done, "the volume is detached");
         Task peers = Task.WhenAll(
             Links.OfType<PeerLink>().Select(peer => peer.DisposeAsync().AsTask()).Append(_leaving));
-        _ = peers.ContinueWith(
-            _ => Loop.Post(() =>
-            {
-                _arePeersClosed = true;
-                EndIfQuiet();
-            }), CancellationToken.None, TaskContinuationOptions.None, TaskScheduler.Default);
+        Background.Start("closing of a volume's connections", EndAfterAsync(peers));
+    }
+
+    private async Task EndAfterAsync(Task peers)
+    {
+        await peers.ConfigureAwait(
+            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+        _ = Loop.Post(() =>
+        {
+            _arePeersClosed = true;
+            EndIfQuiet();
+        });
     }
 
     private protected override void ReleaseMemory()

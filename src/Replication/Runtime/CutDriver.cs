@@ -4,6 +4,7 @@ using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
+using Ublk.Wire;
 
 namespace Ublk.Replication.Runtime;
 
@@ -129,7 +130,7 @@ internal sealed class CutDriver : ICutEffects, IDisposable
             // The last close deletes the file, which takes long if it is large.
             Action close = _sideImage.KeepOpen();
             _side.Dispose();
-            _ = Task.Run(close);
+            Background.Start("deletion of a cut", Task.Run(close));
         }
     }
 

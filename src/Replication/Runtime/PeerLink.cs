@@ -1,6 +1,7 @@
 using System.Net;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Uring;
+using Ublk.Wire;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 using Ublk.Wire.Sessions;
@@ -245,7 +246,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
         _opened = opened;
         SessionOptions options = _peer.Session with { Peer = _peer.NodeNow?.Invoke() ?? _peer.Session.Peer };
         _running = new Session(connection, options, this, this);
-        _run = RunAsync(_running, opened, ended);
+        _run = Background.WatchAsync("session with a replica", RunAsync(_running, opened, ended));
     }
 
     private static async Task RunAsync(

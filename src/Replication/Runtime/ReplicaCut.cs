@@ -2,6 +2,7 @@ using Ublk.Replication.Snapshots;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
+using Ublk.Wire;
 
 namespace Ublk.Replication.Runtime;
 
@@ -80,7 +81,7 @@ public sealed partial class ReplicaCut : IFrozenImage
 
     /// <summary>Gives the cut up, and frees its room. Reads then fail.</summary>
     /// <param name="why">The cause, for its readers.</param>
-    public void Drop(string why) => _ = DropAsync(why);
+    public void Drop(string why) => Background.Start("end of a cut", DropAsync(why));
 
     /// <inheritdoc/>
     public async ValueTask DisposeAsync() => await DropAsync("it was closed").ConfigureAwait(false);

@@ -92,8 +92,13 @@ internal sealed class CipherStream : Stream
         void Say()
         {
             _output.Write(alert);
-            _ = _output.FlushAsync().AsTask();
+            Background.Start("sending of a TLS alert", SendAsync());
         }
+
+        // The reader reports a broken transport.
+        async Task SendAsync() =>
+            await ((Task)_output.FlushAsync().AsTask())
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
         if (!IsElsewhere)
         {

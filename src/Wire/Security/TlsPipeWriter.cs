@@ -142,7 +142,7 @@ internal sealed class TlsPipeWriter : PipeWriter, IPayloadOutput
 
         if (_error is null)
         {
-            _ = FinishAsync();
+            Background.Start("end of a TLS connection", FinishAsync());
         }
         else
         {

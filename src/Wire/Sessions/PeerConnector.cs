@@ -69,7 +69,7 @@ public sealed class PeerConnector : IAsyncDisposable
     public PeerSnapshot Snapshot => Volatile.Read(ref _snapshot);
 
     /// <summary>Begins to connect.</summary>
-    public void Start() => _run ??= Task.Run(RunAsync);
+    public void Start() => _run ??= Background.WatchAsync("connection to another node", Task.Run(RunAsync));
 
     /// <summary>Ends the current pause, because the peer is known to be up. Any thread.</summary>
     public void Hurry()

@@ -1,6 +1,7 @@
 using System.Net;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Wire.Messages;
+using Ublk.Wire.Transport;
 
 namespace Ublk.Wire.Sessions;
 
@@ -81,9 +82,11 @@ public sealed class SessionAcceptor(
     /// <summary>Accepts connections until the listener is unbound.</summary>
     public async Task ListenAsync(IConnectionListener listener)
     {
-        while (await listener.AcceptAsync().ConfigureAwait(false) is { } connection)
+        string name = $"replica port {listener.EndPoint}";
+        while (await AcceptLoop.NextAsync(name, listener.AcceptAsync, TimeProvider.System)
+            .ConfigureAwait(false) is { } connection)
         {
-            _ = OnConnectedAsync(connection);
+            Background.Start("session with another node", OnConnectedAsync(connection));
         }
     }
 

@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using Microsoft.CodeAnalysis;
 using Microsoft.CodeAnalysis.CSharp;
 using Microsoft.CodeAnalysis.CSharp.Syntax;
@@ -15,10 +16,12 @@ public enum Idiom
     ChainedConditional,
     /// <summary>A text is split at "; ", or searched for it.</summary>
     SplitMessage,
+    /// <summary>A task is discarded, so that nobody would see its failure.</summary>
+    DiscardedTask,
 }
 
 /// <summary>Finds each <see cref="Idiom"/> in C# text with the compiler's parser.</summary>
-internal static class Idioms
+internal static partial class Idioms
 {
     public static IEnumerable<(Idiom Idiom, SyntaxNode Node)> In(string code)
     {
@@ -37,6 +40,8 @@ internal static class Idioms
         ConditionalExpressionSyntax choice when HasBranch(choice, IsConditional) => Idiom.ChainedConditional,
         AssignmentExpressionSyntax { Left: IdentifierNameSyntax { Identifier.Text: "_" } } discard
             when IsConditional(Unwrap(discard.Right)) => Idiom.DiscardedConditional,
+        AssignmentExpressionSyntax { Left: IdentifierNameSyntax { Identifier.Text: "_" } } discard
+            when StartsTask(Unwrap(discard.Right)) => Idiom.DiscardedTask,
         InvocationExpressionSyntax call when SplitsMessage(call) => Idiom.SplitMessage,
         _ => null,
     };
@@ -49,6 +54,17 @@ internal static class Idioms
 
     private static bool IsCompletedTask(ExpressionSyntax expression) =>
         expression is MemberAccessExpressionSyntax { Name.Identifier.Text: "CompletedTask" };
+
+    private static bool StartsTask(ExpressionSyntax expression) => expression switch
+    {
+        ConditionalAccessExpressionSyntax access => StartsTask(access.WhenNotNull),
+        InvocationExpressionSyntax call =>
+            TaskMethod().IsMatch(string.Concat(call.Expression.DescendantTokens().Select(one => one.Text))),
+        _ => false,
+    };
+
+    [GeneratedRegex(@"(Async|AsTask|ContinueWith|StartNew|ConfigureAwait|^Task\.\w+)(<[^()]+>)?$")]
+    private static partial Regex TaskMethod();
 
     private static bool SplitsMessage(InvocationExpressionSyntax call) =>
         call.Expression.GetLastToken().Text is "Split" or "IndexOf" or "LastIndexOf" &&

@@ -51,6 +51,7 @@ public sealed partial class TidyTests
         [Idiom.DiscardedConditional] = "the value of a conditional is discarded; write 'if'",
         [Idiom.ChainedConditional] = "conditionals are chained; write 'if', early returns or a switch",
         [Idiom.SplitMessage] = "a message is split; pass its problem and its advice separately",
+        [Idiom.DiscardedTask] = "a task is discarded; await it, or pass it to Background.Start",
     };
 
     private readonly List<string> _complaints = [];
@@ -160,10 +161,15 @@ public sealed partial class TidyTests
         {
             foreach (var (idiom, node) in Idioms.In(File.ReadAllText(Repository.Full(file))))
             {
-                // A test may take a message apart to check its parts, and older daemons send theirs whole.
-                bool maySplit =
-                    file.StartsWith("tests/", StringComparison.Ordinal) || file == "src/Common/ExitCode.cs";
-                if (idiom != Idiom.SplitMessage || !maySplit)
+                bool isTest = file.StartsWith("tests/", StringComparison.Ordinal);
+                bool isAllowed = idiom switch
+                {
+                    // A test may check the parts of a message, and older daemons send theirs whole.
+                    Idiom.SplitMessage => isTest || file == "src/Common/ExitCode.cs",
+                    Idiom.DiscardedTask => isTest || file == "src/Wire/Background.cs",
+                    _ => false,
+                };
+                if (!isAllowed)
                 {
                     int line = node.GetLocation().GetLineSpan().StartLinePosition.Line + 1;
                     Complain(file, line, s_remedies[idiom]);
@@ -183,12 +189,16 @@ public sealed partial class TidyTests
     [InlineData("return a ? (long)(b ? 1 : 2) : 3;", Idiom.ChainedConditional)]
     [InlineData("""return $"{failure.Message.Split("; ")[0]}.";""", Idiom.SplitMessage)]
     [InlineData("""return message?.IndexOf("; ", StringComparison.Ordinal);""", Idiom.SplitMessage)]
+    [InlineData("_ = volume?.FollowAsync<int>();", Idiom.DiscardedTask)]
+    [InlineData("_ = Task.Run(Close);", Idiom.DiscardedTask)]
+    [InlineData("void Close() => _ = pipe.DisposeAsync().AsTask();", Idiom.DiscardedTask)]
     public void EachIdiomIsFound(string code, Idiom expected) =>
         Assert.Equal(expected, Assert.Single(Idioms.In(code)).Idiom);
 
     [Theory]
     [InlineData("return a ? b?.Count ?? 0 : throw new IOException();")]
     [InlineData("_ = Open(a ? 1 : 2);")]
+    [InlineData("async Task F() { _ = await OpenAsync(); _ = Open(await NameAsync()); }")]
     [InlineData("return Task.CompletedTask; // a ? 1 : b ? 2 : 3")]
     [InlineData("""return string.Join("; ", problems);""")]
     public void PlainCodeIsAllowed(string code) => Assert.Empty(Idioms.In(code));

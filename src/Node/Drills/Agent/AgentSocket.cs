@@ -4,6 +4,8 @@ using System.Text;
 using System.Text.Json;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Wire;
+using Ublk.Wire.Transport;
 
 namespace Ublk.Node.Drills.Agent;
 
@@ -19,11 +21,13 @@ internal sealed class AgentSocket(string run, TimeProvider time)
     public string Path { get; } = System.IO.Path.Combine(run, "drill.sock");
 
     /// <summary>Answers questions until it is cancelled.</summary>
-    public static async Task ServeAsync(Socket listener, RpcRoutes routes, CancellationToken ending)
+    public static async Task ServeAsync(
+        Socket listener, RpcRoutes routes, TimeProvider time, CancellationToken ending)
     {
         while (true)
         {
-            _ = AnswerAsync(await listener.AcceptAsync(ending), routes, ending);
+            Socket socket = await AcceptLoop.NextAsync("drill agent", listener.AcceptAsync, time, ending);
+            Background.Start("request to the drill agent", AnswerAsync(socket, routes, ending), ending);
         }
     }
 

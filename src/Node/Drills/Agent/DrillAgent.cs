@@ -8,6 +8,7 @@ using Ublk.Node.Drills.History;
 using Ublk.Node.Hosting;
 using Ublk.Node.Volumes;
 using Ublk.Uring.Native;
+using Ublk.Wire;
 
 namespace Ublk.Node.Drills.Agent;
 
@@ -46,10 +47,10 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
         {
             FaultHolder holder = Take(left);
             holder.CleanUp("the agent died while it held the fault");
-            _ = ForgetAsync(left, holder);
+            Background.Start("end of a drill's fault", ForgetAsync(left, holder));
         }
 
-        _ = _changes.RunAsync(CloseAsync);
+        Background.Start("end of an earlier drill", _changes.RunAsync(CloseAsync));
         routes.Map(DrillRpcs.Ready, async (request, _) => new Readiness(await ProblemOfAsync(request)));
         routes.Map(DrillRpcs.Look, (look, _) => Task.FromResult(Look(look)));
         routes.MapOrder(DrillRpcs.StartLoad, request => _changes.RunAsync(() => StartLoadAsync(request)));
@@ -132,7 +133,7 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
         var options = new LoadOptions(local.Name, local.Node, request.Request.Rate, OpenAsync);
         Volatile.Write(ref _heardNs, BootClock.NowNs);
         _work = new Work(request.Drill, new DrillLoad(options, time), mount, nvme);
-        _ = CloseIfAbandonedAsync(_work);
+        Background.Start("watch of a drill's load", CloseIfAbandonedAsync(_work));
     }
 
     private NvmeClient NvmeClientOf(PeerDrillRequest request) => new(
@@ -164,7 +165,7 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
         }
 
         Task armed = holder.ArmAsync();
-        _ = ForgetAsync(request, holder);
+        Background.Start("end of a drill's fault", ForgetAsync(request, holder));
         await armed;
     }
 

@@ -3,6 +3,7 @@ using System.Collections.Concurrent;
 using System.Net.Sockets;
 using System.Text;
 using Ublk.Common;
+using Ublk.Wire;
 
 namespace Ublk.Node.Drills.History;
 
@@ -54,7 +55,7 @@ internal sealed class NbdClient : IDisposable
             await connection.ConnectAsync(SocketPath.EndPointOf(socket), cancellationToken);
             var client = new NbdClient(new NetworkStream(connection, ownsSocket: true));
             await client.NegotiateAsync(export, cancellationToken);
-            _ = client.ReceiveAsync();
+            Background.Start("NBD client", client.ReceiveAsync(), CancellationToken.None);
             return client;
         }
         catch (Exception failure)

@@ -1,5 +1,5 @@
-using Microsoft.Extensions.Logging;
 using Ublk.Node.Hosting;
+using Ublk.Wire;
 
 namespace Ublk.Node.Monitoring.Notify;
 
@@ -19,9 +19,7 @@ internal sealed class BackgroundTask : IAsyncDisposable
         _time = context.Time;
 
         // Volumes matter more than their monitoring, so its failure is only logged.
-        ILogger log = context.Logs.CreateLogger("qublk");
-        context = context with { OnFault = failure => NotifyLog.Failed(log, $"the {name}", failure) };
-        _running = context.WatchAsync(name, Task.Run(() => work(ending), ending), ending);
+        _running = Background.WatchAsync(name, Task.Run(() => work(ending), ending), ending);
     }
 
     public async ValueTask DisposeAsync()

@@ -5,6 +5,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Identity;
 using Ublk.Node.Hosting;
 using Ublk.Node.Monitoring.Metrics;
+using Ublk.Wire;
 
 namespace Ublk.Node.Monitoring.Otlp;
 
@@ -27,7 +28,8 @@ internal sealed class OtlpExport : IAsyncDisposable
     {
         (_services, _settings) = (services, settings);
         _log = services.Context.Logs.CreateLogger("qublk");
-        _running = RunAsync(metrics, _ending.Token);
+        _running =
+            Background.WatchAsync("export of metrics", RunAsync(metrics, _ending.Token), _ending.Token);
     }
 
     private TimeProvider Time => _services.Context.Time;
@@ -41,7 +43,7 @@ internal sealed class OtlpExport : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _ending.CancelAsync();
-        await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _running;
         _ = await Task.Run(() => _traces?.Shutdown(FlushLimitMs));
         _traces?.Dispose();
         _tracesHttp?.Dispose();

@@ -4,6 +4,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Disks;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Store;
+using Ublk.Wire;
 
 namespace Ublk.Node.Snapshots.Storage;
 
@@ -115,7 +116,7 @@ internal sealed class SnapshotFolders(VolumeServices host)
                 replica.Node == host.Node.Value &&
                 host.Replicas.ImageOf(new ReplicaName(volume.Id, replica.Id)) == image)))
         {
-            _ = TidyAsync(() => SnapshotFiles.DeleteAll(snapshots));
+            Background.Start("deletion of snapshots", TidyAsync(() => SnapshotFiles.DeleteAll(snapshots)));
             return;
         }
 
@@ -129,7 +130,7 @@ internal sealed class SnapshotFolders(VolumeServices host)
                 }
                 else
                 {
-                    _ = TidyAsync(files.Delete);
+                    Background.Start("deletion of a snapshot", TidyAsync(files.Delete));
                 }
             }
             catch (IOException failure)

@@ -7,6 +7,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Frontend.Nvme;
 using Ublk.Uring;
+using Ublk.Wire;
 using Ublk.Wire.Transport;
 
 namespace Ublk.Node.Volumes.Nvme;
@@ -18,7 +19,6 @@ internal sealed partial class NvmeListener(VolumeServices host)
     private const uint ControllersOfNode = 64;
 
     private static readonly TimeSpan s_readLimit = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan s_acceptPause = TimeSpan.FromMilliseconds(100);
 
     // Anybody may open these. Discovery has its own quota, because it may stay connected.
     private readonly ConnectionQuota _handshakes = new(most: 256, mostOfHost: 64);
@@ -49,9 +49,10 @@ internal sealed partial class NvmeListener(VolumeServices host)
         try
         {
             await using IConnectionListener listener = await listeners.BindAsync(address!, ending);
-            while (true)
+            while (await AcceptLoop.NextAsync($"NVMe port {address}", listener.AcceptAsync, host.Time, ending)
+                is RingConnection socket)
             {
-                await AcceptAsync(listener, ending);
+                Background.Start("connection of an NVMe host", ServeAsync(socket), CancellationToken.None);
             }
         }
         finally
@@ -63,24 +64,9 @@ internal sealed partial class NvmeListener(VolumeServices host)
     [LoggerMessage(130, LogLevel.Warning, "{Text}", EventName = "NvmeHostDisconnected")]
     private static partial void LogComplaint(ILogger log, string text);
 
-    [LoggerMessage(131, LogLevel.Error, "an NVMe connection failed unexpectedly", EventName = "NvmeDefect")]
-    private static partial void LogDefect(ILogger log, Exception failure);
-
     private static VolumeRecord? VolumeOf(ClusterState state, NvmeConnect connect) => state.Volumes
         .FirstOrDefault(volume => volume.Attachment?.Nvme == connect.Host &&
             NvmeProtocol.NameOf(Guid.Parse(volume.Id)) == connect.Subsystem);
-
-    private async Task AcceptAsync(IConnectionListener listener, CancellationToken ending)
-    {
-        try
-        {
-            _ = ServeAsync((RingConnection)(await listener.AcceptAsync(ending))!);
-        }
-        catch (SocketException)
-        {
-            await Task.Delay(s_acceptPause, host.Time, ending); // The system has no descriptor left.
-        }
-    }
 
     private async Task ServeAsync(RingConnection socket)
     {
@@ -102,10 +88,6 @@ internal sealed partial class NvmeListener(VolumeServices host)
             failure is IOException or SocketException or LoopFullException or ObjectDisposedException)
         {
             // The connection has broken on its way to its loop, or the daemon stops. The host tries again.
-        }
-        catch (Exception defect) when (defect is not OutOfMemoryException)
-        {
-            LogDefect(host.Log, defect);
         }
         finally
         {
