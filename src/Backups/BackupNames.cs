@@ -26,7 +26,7 @@ internal static class BackupNames
 
     /// <summary>Whether a backup is dated so far ahead that a clock is or was wrong.</summary>
     public static bool IsAhead(string backup, DateTimeOffset now) =>
-        TimeOf(backup) - now > TimeSpan.FromHours(1);
+        TimeOf(backup) is { } at && WrongClock.IsAhead(at, now);
 
     /// <summary>The backup that an operator means.</summary>
     /// <param name="all">All names, in order.</param>

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Ublk.Common;
 
 namespace Ublk.Backups;
 
@@ -40,13 +41,24 @@ internal sealed record LockName(LockKind Kind, string Host, string Space, int Pr
                 host, space, number, nonce)
             : null;
 
-    public bool Excludes(LockName other) => Kind == LockKind.Prune || other.Kind == LockKind.Prune;
-
-    /// <summary>Whether the holder of another lock is gone.</summary>
+    /// <summary>
+    /// Whether another lock excludes this one. A reader does not wait to learn whether a prune that seems
+    /// days old is alive, because at worst that makes it fail.
+    /// </summary>
     /// <param name="age">How much earlier than this one it was last written.</param>
+    public bool WaitsFor(LockName other, TimeSpan age) => Kind == LockKind.Prune ||
+        (other.Kind == LockKind.Prune && (Kind == LockKind.Run || age.Duration() <= WrongClock.Leap));
+
+    /// <summary>
+    /// Whether the holder of another lock is gone. An age of days, or one below zero, may come from a wrong
+    /// clock of the store, so such a lock ends only when it is seen not to be renewed.
+    /// </summary>
+    /// <param name="age">How much earlier than this one it was last written.</param>
+    /// <param name="watched">For how long this holder has seen it unchanged.</param>
     /// <param name="isRunning">Whether a process of this lock's space exists.</param>
-    public bool Outlives(LockName other, TimeSpan age, Func<int, bool> isRunning) =>
-        age > Life || (other.Space == Space && !isRunning(other.Process));
+    public bool Outlives(LockName other, TimeSpan age, TimeSpan watched, Func<int, bool> isRunning) =>
+        (age > Life && age <= WrongClock.Leap) || watched > Life ||
+        (other.Space == Space && !isRunning(other.Process));
 
     public override string ToString() =>
         $"a {(Kind == LockKind.Read ? "reader" : Verb)} (process {Process} on {Host})";

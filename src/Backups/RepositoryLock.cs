@@ -35,6 +35,7 @@ internal sealed class RepositoryLock : IAsyncDisposable
     private readonly LockName _name;
     private readonly CancellationTokenSource _releasing = new();
     private readonly Lock _gate = new();
+    private readonly Dictionary<StoredObject, long> _firstSeen = [];
     private (long Stamp, DateTimeOffset At)? _renewed;
     private bool _hasLapsed;
     private Task _renewing = Task.CompletedTask;
@@ -196,12 +197,15 @@ internal sealed class RepositoryLock : IAsyncDisposable
                 continue;
             }
 
-            if (_name.Outlives(other, all[own].Written - found.Written, IsRunning))
+            // A renewal changes the object's time, and so begins a new watch.
+            _ = _firstSeen.TryAdd(found, _time.GetTimestamp());
+            TimeSpan age = all[own].Written - found.Written;
+            if (_name.Outlives(other, age, _time.GetElapsedTime(_firstSeen[found]), IsRunning))
             {
                 await _store.DeleteAsync(found.Key, ended)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
-            else if (_name.Excludes(other))
+            else if (_name.WaitsFor(other, age))
             {
                 return other;
             }

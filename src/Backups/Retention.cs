@@ -1,4 +1,5 @@
 using System.Globalization;
+using Ublk.Common;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Backups;
@@ -19,21 +20,27 @@ internal readonly record struct Candidate(string Name, VolumeId Volume, bool IsW
 internal sealed record Retention(
     int Last = 0, int Daily = 0, int Weekly = 0, int Monthly = 0, int Hourly = 0, int Yearly = 0)
 {
+    /// <summary>How often a schedule makes the backups; null if an operator prunes.</summary>
+    public TimeSpan? Interval { get; init; }
+
     /// <summary>
     /// The backups that stay. None takes the place of a good one if it is not whole, is dated ahead, or is of
     /// a later volume with the same name.
     /// </summary>
     public HashSet<string> Kept(IReadOnlyList<Candidate> backups, DateTimeOffset now) => new(
         backups.Where(one => !BackupNames.IsAhead(one.Name, now))
-            .OrderByDescending(one => BackupNames.TimeOf(one.Name))
             .GroupBy(one => (one.CountedAs ?? BackupNames.VolumeOf(one.Name), one.Volume))
-            .SelectMany(volume => Among([.. volume.Select(one => one.Name)])
-                .Concat(Among([.. volume.Where(one => one.IsWhole).Select(one => one.Name)])))
+            .SelectMany(volume => Interval is { } interval
+                ? WrongClock.Series(volume, TimeOf, interval, now) : [[.. volume]])
+            .SelectMany(series => Among(series).Concat(Among(series.Where(one => one.IsWhole))))
             .Concat(backups.Select(one => one.Name).Where(name => BackupNames.IsAhead(name, now))),
         StringComparer.Ordinal);
 
-    private IEnumerable<string> Among(string[] newestFirst)
+    private static DateTimeOffset TimeOf(Candidate backup) => BackupNames.TimeOf(backup.Name)!.Value;
+
+    private IEnumerable<string> Among(IEnumerable<Candidate> series)
     {
+        string[] newestFirst = [.. series.OrderByDescending(TimeOf).Select(one => one.Name)];
         IEnumerable<string> Newest(int count, Func<DateTime, (int Year, int Part)> period) =>
             newestFirst.DistinctBy(name => period(BackupNames.TimeOf(name)!.Value.UtcDateTime)).Take(count);
         return newestFirst.Take(Last)

@@ -49,8 +49,9 @@ internal sealed class BackupPruneCommand(CompletionNames names)
     private readonly Option<bool> _dryRun =
         new("--dry-run") { Description = "Only say what would be deleted" };
 
-    // Only the daemon gives it, to name the schedule for which the command runs.
+    // Only the daemon gives these, to describe the schedule for which the command runs.
     private readonly Option<string?> _schedule = new("--schedule") { Hidden = true };
+    private readonly Option<int?> _scheduleHours = new("--schedule-hours") { Hidden = true };
 
     public Command Build()
     {
@@ -63,7 +64,7 @@ internal sealed class BackupPruneCommand(CompletionNames names)
                 groups: s_pruneGroups)
             {
                 _volume, _counts[0], _counts[4], _counts[1], _counts[2], _counts[3], _counts[5], _delete,
-                _unfinished, _dryRun, Wait, AdminVerb.Yes, _schedule,
+                _unfinished, _dryRun, Wait, AdminVerb.Yes, _schedule, _scheduleHours,
             },
             "the backups that are left have all their chunks. To finish, repeat the command. Chunks that " +
             "belong to no backup then stay; if no manifest is missing, --unfinished deletes them", RunAsync);
@@ -106,10 +107,11 @@ internal sealed class BackupPruneCommand(CompletionNames names)
     private async Task<int> RunAsync(RepositorySession session)
     {
         int?[] counts = [.. _counts.Select(session.Value)];
+        TimeSpan? interval = session.Value(_scheduleHours) * TimeSpan.FromHours(1);
         Retention? keep = counts.All(count => count is null) ? null
             : new(counts[0] ?? 0, counts[1] ?? 0, counts[2] ?? 0, counts[3] ?? 0, counts[4] ?? 0,
-                counts[5] ?? 0);
-        RefuseIf(keep == new Retention(),
+                counts[5] ?? 0) { Interval = interval };
+        RefuseIf(keep == new Retention { Interval = interval },
             "that would keep no backup",
             "give a count above 0, or use --delete");
         var request = new PruneRequest(

@@ -1,3 +1,5 @@
+using Ublk.ControlPlane.Identity;
+
 namespace Ublk.ControlPlane.Contracts;
 
 /// <summary>What a node does for the cluster. A call that is refused has changed nothing.</summary>
@@ -35,4 +37,8 @@ internal static class NodeRpcs
 
     public static Rpc<PeerRenewRequest, PeerRenewResponse> Renew { get; } =
         new("v1/node/renew", s_json.PeerRenewRequest, s_json.PeerRenewResponse);
+
+    /// <summary>Unknown to releases before 0.5.</summary>
+    public static Rpc<Nothing, TrustReport> Trust { get; } =
+        new("v1/node/trust", s_json.Nothing, s_json.TrustReport);
 }

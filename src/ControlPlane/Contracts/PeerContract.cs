@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
@@ -384,6 +385,7 @@ internal sealed record LeaderHint(string? Leader);
 [JsonSerializable(typeof(ReportScope))]
 [JsonSerializable(typeof(PeerRenewRequest))]
 [JsonSerializable(typeof(PeerRenewResponse))]
+[JsonSerializable(typeof(TrustReport))]
 [JsonSerializable(typeof(AttachmentReport))]
 [JsonSerializable(typeof(NodeReport))]
 [JsonSerializable(typeof(PeerJoinRequest))]

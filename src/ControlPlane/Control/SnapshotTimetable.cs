@@ -1,4 +1,5 @@
 using System.Globalization;
+using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Control;
@@ -34,12 +35,10 @@ internal sealed record ScheduledSnapshot(string Name, DateTimeOffset At, IReadOn
 internal sealed class SnapshotTimetable(
     IReadOnlyList<RetentionRule> rules, IEnumerable<ScheduledSnapshot> known, DateTimeOffset now)
 {
-    // What lies further ahead was named by a wrong clock, and would push the real ones out.
-    private static readonly TimeSpan s_skew = TimeSpan.FromHours(1);
-
+    // What a clock has named while it was ahead would push the real ones out.
     private readonly ScheduledSnapshot[] _all =
     [
-        .. known.Where(one => one.At - now <= s_skew).OrderBy(one => one.At)
+        .. known.Where(one => !WrongClock.IsAhead(one.At, now)).OrderBy(one => one.At)
             .ThenBy(one => one.Name, StringComparer.Ordinal),
     ];
 
@@ -71,8 +70,8 @@ internal sealed class SnapshotTimetable(
         Math.Min(rule.Count, TakenFor(rule).LastOrDefault()?.Rules.First(rule.Is).Count ?? 0);
 
     /// <summary>
-    /// The first snapshot of the newest periods that have one. Periods are counted, not aged, so a pause or a
-    /// leap of the clock deletes nothing.
+    /// The first snapshot of the newest periods that have one. Periods are counted, not aged, so a pause
+    /// deletes nothing.
     /// </summary>
     public IEnumerable<ScheduledSnapshot> HeldBy(RetentionRule rule) =>
         Firsts(rule, TakenFor(rule)).TakeLast(rule.Count);
@@ -88,16 +87,24 @@ internal sealed class SnapshotTimetable(
     /// <summary>The snapshots to delete, oldest first.</summary>
     public IReadOnlyList<ScheduledSnapshot> Expired()
     {
-        // By name, because a deletion goes by name.
-        var kept = rules.SelectMany(HeldBy).Concat(HeldByEndedRules())
-            .Concat(Unowned().Except(DisplacedNow()))
+        var spared = WrongClock.Series(_all, one => one.At, rules.Min(rule => rule.Period).Length(), now)
+            .SelectMany(series => series.Except(new SnapshotTimetable(rules, series, now).Displaced()))
             .Select(one => one.Name).ToHashSet(StringComparer.Ordinal);
-        return [.. _all.Where(one => !kept.Contains(one.Name))];
+        return [.. _all.Where(one => !spared.Contains(one.Name))];
     }
 
     private static IEnumerable<ScheduledSnapshot> Firsts(
         RetentionRule rule, IEnumerable<ScheduledSnapshot> snapshots) =>
         snapshots.DistinctBy(one => rule.Period.StartOf(one.At));
+
+    private IEnumerable<ScheduledSnapshot> Displaced()
+    {
+        // By name, because a deletion goes by name.
+        var kept = rules.SelectMany(HeldBy).Concat(HeldByEndedRules())
+            .Concat(Unowned().Except(DisplacedNow()))
+            .Select(one => one.Name).ToHashSet(StringComparer.Ordinal);
+        return _all.Where(one => !kept.Contains(one.Name));
+    }
 
     // A snapshot that names no rule may be left from any schedule. So it goes only in the very period in
     // which it would go if the present rules had taken it; anything older stays.

@@ -17,22 +17,24 @@ internal static class AuthorityLine
     /// <param name="line">The line so far.</param>
     /// <param name="handover">The handover from the current authority to the next, PEM.</param>
     /// <param name="next">Certificate of the next one, PEM.</param>
-    /// <param name="now">The current time; expired authorities are dropped.</param>
-    public static string Extend(string line, string handover, string next, DateTimeOffset now)
-    {
-        var certificates = new List<string> { next };
-        foreach (X509Certificate2 former in CertificatesIn(line))
-        {
-            if (former.NotAfter.ToUniversalTime() > now.UtcDateTime)
-            {
-                certificates.Add(former.ExportCertificatePem());
-            }
+    public static string Extend(string line, string handover, string next) =>
+        string.Join('\n', next, line, handover);
 
-            former.Dispose();
-        }
+    /// <summary>The line without some former authorities. Their handovers stay.</summary>
+    /// <param name="keys">SHA-256 of their keys.</param>
+    public static string Without(string line, IReadOnlyList<string> keys) => string.Join(
+        '\n',
+        CertificatesIn(line)
+            .Where(one => !keys.Contains(ClusterAuthority.HashOf(one.PublicKey), StringComparer.Ordinal))
+            .Select(one => one.ExportCertificatePem()).Concat(KeyHandover.TextsIn(line, MaxHandovers)));
 
-        return string.Join('\n', [.. certificates, .. KeyHandover.TextsIn(line, MaxHandovers), handover]);
-    }
+    /// <summary>The authorities of a line, in its order.</summary>
+    public static AuthorityTerm[] TermsIn(string line) =>
+    [
+        .. CertificatesIn(line)
+            .Select(one => new AuthorityTerm(
+                ClusterAuthority.HashOf(one.PublicKey), CertificateLife.Of(one))),
+    ];
 
     /// <summary>
     /// SHA-256 of the key that a join token pins: the oldest authority that outlives the token. Handovers

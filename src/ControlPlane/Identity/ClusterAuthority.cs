@@ -74,8 +74,7 @@ internal sealed class ClusterAuthority : IDisposable
         using ClusterAuthority next = Create(cluster, _time);
         using ECDsa own = _root.GetECDsaPrivateKey()!;
         return new AuthorityRecord(
-            AuthorityLine.Extend(
-                line, KeyHandover.Sign(own, next.Hash), next.CertificatePem, _time.GetUtcNow()),
+            AuthorityLine.Extend(line, KeyHandover.Sign(own, next.Hash), next.CertificatePem),
             next.ExportKey());
     }
 

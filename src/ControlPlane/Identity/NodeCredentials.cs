@@ -38,7 +38,7 @@ internal sealed class NodeCredentials
         _state = state;
         _keptLine = directory.LoadAuthority();
         _shown = Read();
-        Trust = new ClusterTrust(new TrustedAuthorities(() => Line, time), state, time);
+        Trust = new ClusterTrust(new TrustedAuthorities(() => Line), state, time);
         Tls = new TlsOptions { Certificate = () => _shown, Trust = Trust, HandshakeLimit = HandshakeLimit };
     }
 
@@ -72,6 +72,13 @@ internal sealed class NodeCredentials
     /// cluster state.
     /// </summary>
     public string Line => _state().Authority?.CertificatePem ?? _keptLine;
+
+    /// <summary>This node's time, and the authority of its certificate.</summary>
+    public TrustReport Report() => new(
+        _time.GetUtcNow(),
+        AuthorityLine.CertificatesIn(Line)
+            .Where(one => AuthorityLine.IsIssuedBy(_shown.TargetCertificate, [one], []))
+            .Select(one => ClusterAuthority.HashOf(one.PublicKey)).FirstOrDefault());
 
     /// <summary>Saves the cluster's current authorities in the node directory.</summary>
     public void KeepAuthority()

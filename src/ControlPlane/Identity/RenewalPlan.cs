@@ -10,6 +10,12 @@ internal readonly record struct CertificateLife(DateTimeOffset BeganAt, DateTime
     /// <summary>How long it lasts.</summary>
     public TimeSpan Length => EndsAt - BeganAt;
 
+    /// <summary>Whether two thirds of it have passed.</summary>
+    public bool IsOld(DateTimeOffset now) => now - BeganAt >= Length * 2 / 3;
+
+    /// <summary>Whether it begins so far in the future that a clock is or was wrong.</summary>
+    public bool IsAhead(DateTimeOffset now) => BeganAt - now > ClockGap.Longest;
+
     /// <summary>Reads the period from a certificate.</summary>
     public static CertificateLife Of(X509Certificate2 certificate) => new(
         new DateTimeOffset(certificate.NotBefore.ToUniversalTime()),
@@ -38,7 +44,7 @@ internal sealed class RenewalPlan
     /// <summary>Whether to ask for another certificate now.</summary>
     public bool IsDue(CertificateLife life, DateTimeOffset now)
     {
-        bool isOld = now - life.BeganAt >= life.Length * 2 / 3 || life.BeganAt - now > ClockGap.Longest;
+        bool isOld = life.IsOld(now) || life.IsAhead(now);
         return isOld && (_failure is not { } last ||
             now < last.At || now - last.At >= PauseOf(last, life, now));
     }

@@ -4,28 +4,18 @@ using System.Security.Cryptography.X509Certificates;
 namespace Ublk.ControlPlane.Identity;
 
 /// <summary>
-/// The authorities that a node trusts: the current one, former ones until they expire, and successors that
-/// these have introduced but that are not yet in this node's metadata. Any thread.
+/// The authorities that a node trusts: those of its metadata, and successors that these have introduced.
+/// Their dates do not matter here, because the leader drops an expired one once no member uses it. Any
+/// thread.
 /// </summary>
 /// <param name="line">What this node knows of them (<see cref="AuthorityLine"/>).</param>
-internal sealed class TrustedAuthorities(Func<string> line, TimeProvider time)
+internal sealed class TrustedAuthorities(Func<string> line)
 {
     private readonly Lock _hearing = new();
     private volatile Known _known = new("", []);
 
     /// <summary>The authorities trusted now.</summary>
-    public IEnumerable<X509Certificate2> Now
-    {
-        get
-        {
-            X509Certificate2[] all = Read().All;
-            DateTime now = time.GetUtcNow().UtcDateTime;
-
-            // The current authority is trusted even if expired: its replacement failed, and there is no
-            // other.
-            return all.Where((one, at) => at == 0 || one.NotAfter.ToUniversalTime() > now);
-        }
-    }
+    public IEnumerable<X509Certificate2> Now => Read().All;
 
     /// <summary>Processes an introduction; accepts only handovers signed by trusted authorities.</summary>
     /// <param name="introduction">Untrusted PEM text.</param>

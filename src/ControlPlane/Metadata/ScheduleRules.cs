@@ -1,3 +1,5 @@
+using Ublk.Common;
+
 namespace Ublk.ControlPlane.Metadata;
 
 /// <summary>Valid schedules, backup results and fillings.</summary>
@@ -75,12 +77,15 @@ internal static class ScheduleRules
     /// <param name="result">The result; null for none.</param>
     /// <param name="nowMs">Unix time in milliseconds.</param>
     public static BackupResultRecord? Believed(BackupResultRecord? result, long nowMs) =>
-        result?.AtMs <= nowMs + HourMs ? result : null;
+        result is null || WrongClock.IsAhead(result.AtMs, nowMs) ? null : result;
 
-    /// <summary>Whether a volume has a backup schedule, but no recent good backup.</summary>
+    /// <summary>
+    /// Whether a volume has a backup schedule, but no recent good backup. A schedule that was set in the
+    /// future is not excused until then.
+    /// </summary>
     /// <param name="nowMs">Unix time in milliseconds.</param>
     public static bool IsOverdue(VolumeRecord volume, long nowMs) => volume.BackupSchedule is { } schedule &&
-        nowMs - (Believed(volume.Backups?.LastGood, nowMs)?.AtMs ?? schedule.SinceMs) >
+        Math.Abs(nowMs - (Believed(volume.Backups?.LastGood, nowMs)?.AtMs ?? schedule.SinceMs)) >
             OverdueMs(schedule.Period);
 
     /// <summary>

@@ -108,15 +108,21 @@ internal static class StandbyRules
     {
         SnapshotRecord[] points = [.. volume.Snapshots.Where(IsPoint)];
 
+        // Points that are dated after the newest would push out all later ones. They are not counted, and
+        // they stay, because it may be the newest whose clock was wrong.
+        SnapshotRecord? newest = Array.Find(points, one => one.Name == standby.Point?.Name);
+        SnapshotRecord[] counted =
+            [.. points.Where(one => newest is null || !WrongClock.IsAhead(one.TakenAt, newest.TakenAt))];
+
         // A fallback is no moment of the source, so it goes as soon as there is one.
         SnapshotRecord[] moments =
-            [.. points.Where(one => !one.Name.StartsWith(FallbackPrefix, StringComparison.Ordinal))];
+            [.. counted.Where(one => !one.Name.StartsWith(FallbackPrefix, StringComparison.Ordinal))];
 
         // By the name, which has the same time in all volumes of a group.
         int hourLength = PointPrefix.Length + "-yyyyMMdd-HH".Length;
         IEnumerable<SnapshotRecord> hourly =
             moments.DistinctBy(one => string.Concat(one.Name.Take(hourLength)), StringComparer.Ordinal);
-        return points.Except(moments.TakeLast(standby.Policy.Keep))
+        return counted.Except(moments.TakeLast(standby.Policy.Keep))
             .Except(hourly.TakeLast(standby.Policy.KeepHourly))
             .Where(one => one.Name != standby.Point?.Name)
             .Union(points.Where(one => !one.CopiesIn(state).Any()));

@@ -149,7 +149,8 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
         _ = JoinToken.TryParse(secret.Text(Token) ?? "", out JoinToken? offered, out _);
         TokenView? old = (await daemon.CallAsync(TokenApi.Tokens, ended))
             .FirstOrDefault(one => one.Id == offered?.Id);
-        if (secret.Text(Nodes) == nodes && old?.ExpiresAt > now.AddSeconds(TokenSeconds / 2))
+        if (secret.Text(Nodes) == nodes && old?.ExpiresAt > now.AddSeconds(TokenSeconds / 2) &&
+            !WrongClock.IsAhead(old.ExpiresAt, now + RequestRules.MaxTtl))
         {
             return;
         }

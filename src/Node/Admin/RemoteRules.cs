@@ -22,6 +22,13 @@ internal static class RemoteRules
         { ExpiresAtMs: { } end } when end <= now.ToUnixTimeMilliseconds() => new(ExitCode.NoPermission,
             $"access {access.Name} expired at {DateTimeOffset.FromUnixTimeMilliseconds(end):u}",
             $"an administrator revokes it, and makes a new one: qublk access revoke {access.Name}"),
+
+        // Its end came from the same clock, and may be years away.
+        { ExpiresAtMs: not null } when WrongClock.IsAhead(access.CreatedAtMs, now.ToUnixTimeMilliseconds()) =>
+            new(ExitCode.NoPermission,
+                $"access {access.Name} is dated in the future, so a clock is or was wrong",
+                "if the clocks of the nodes are right, an administrator revokes it, and makes a new one: " +
+                $"qublk access revoke {access.Name}"),
         _ => null,
     };
 

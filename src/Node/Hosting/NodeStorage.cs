@@ -11,11 +11,14 @@ namespace Ublk.Node.Hosting;
 
 internal sealed class NodeStorage(RunningNode node) : INodeStorage
 {
-    // An empty file beside an image. Its date says since when the image is an orphan.
+    // A file beside an orphan. Its length is the orphan's age in seconds of the daemon's running time, which
+    // no wrong clock can change. It has no contents, so it grows on a full disk too.
     private const string Mark = ".orphan";
 
     private const UnixFileMode Private =
         UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
+
+    private long? _sweptAt;
 
     public string DataDirectory => node.Directory.Root.TrimEnd('/');
 
@@ -85,15 +88,21 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
             File.Delete(stale);
         }
 
-        DateTime now = node.Services.Time.GetUtcNow().UtcDateTime;
+        TimeProvider time = node.Services.Time;
+        long now = time.GetTimestamp();
+        long passedSeconds = (long)Math.Round(time.GetElapsedTime(_sweptAt ?? now, now).TotalSeconds);
+        _sweptAt = now;
         foreach (string image in orphans.Where(
             image => folders.Contains(Path.GetDirectoryName(image), StringComparer.Ordinal)))
         {
-            if (!File.Exists(image + Mark))
+            var mark = new FileInfo(image + Mark);
+            long ageSeconds = mark.Exists ? mark.Length + passedSeconds : 0;
+            using (FileStream file = mark.OpenWrite())
             {
-                File.WriteAllBytes(image + Mark, []);
+                file.SetLength(ageSeconds);
             }
-            else if (now - File.GetLastWriteTimeUtc(image + Mark) >= life)
+
+            if (ageSeconds >= life.TotalSeconds)
             {
                 yield return image;
             }

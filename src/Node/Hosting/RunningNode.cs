@@ -287,7 +287,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         return new RunningNode(
             directory, metadata, credentials, peers, host, volumes, certifier,
             new CertificateRenewer(
-                identity, credentials, certifier, new CaRotator(metadata, levels, time),
+                identity, credentials, certifier, new CaRotator(metadata, rpcs, time),
                 host.Events, log, time),
             server, VoterReconciler.Start(metadata, peers, control.SilenceOf, time, log), control,
             settings, store, guard, context)

@@ -22,6 +22,7 @@ internal sealed class Admission(
     {
         using ClusterAuthority issuer = Issuer();
         ThrowIfApart(peerRequest);
+        ThrowIfMisdated(peerRequest.Token);
         if (metadata.State.Level > peerRequest.Level)
         {
             throw new CommandException(ExitCode.Busy, "the node is not admitted: " +
@@ -107,7 +108,7 @@ internal sealed class Admission(
     {
         AuthorityRecord authority = KeptAuthority();
         var issuer = ClusterAuthority.Load(authority.CertificatePem, authority.KeyPem, time);
-        if (time.GetUtcNow() >= issuer.Life.BeganAt - ClockGap.Longest)
+        if (!issuer.Life.IsAhead(time.GetUtcNow()))
         {
             return issuer;
         }
@@ -117,7 +118,7 @@ internal sealed class Admission(
             throw new CommandException(ExitCode.Failure,
                 $"the clock of the node at {metadata.Address} says {ClockGap.Text(time.GetUtcNow())}, and " +
                 $"the cluster's authority was made on {ClockGap.Text(issuer.Life.BeganAt)}",
-                "set that clock");
+                "set that clock if it is wrong");
         }
     }
 
@@ -132,6 +133,19 @@ internal sealed class Admission(
         if (problem is not null)
         {
             throw new CommandException(ExitCode.Failure, $"the node is not admitted: {problem}");
+        }
+    }
+
+    // A token from a clock that was years ahead would be valid until then.
+    private void ThrowIfMisdated(string token)
+    {
+        long latestMs = (time.GetUtcNow() + RequestRules.MaxTtl).ToUnixTimeMilliseconds();
+        if (metadata.State.Tokens.Any(
+            one => one.Id == token && WrongClock.IsAhead(one.ExpiresAtMs, latestMs)))
+        {
+            throw new CommandException(ExitCode.NoPermission,
+                "the node is not admitted: the token is dated in the future, so a clock is or was wrong",
+                "check the clocks, and make another token: qublk token create");
         }
     }
 

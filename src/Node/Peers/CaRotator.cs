@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Wire.Ids;
@@ -6,58 +7,79 @@ using Ublk.Wire.Ids;
 namespace Ublk.Node.Peers;
 
 /// <summary>
-/// On the metadata leader, replaces the cluster's authority before it expires. <see cref="RenewalPlan"/>
-/// decides when, and <see cref="CommandLevels"/> whether it is possible. One call at a time.
+/// On the metadata leader, replaces the cluster's authority before it expires, and drops former ones.
+/// <see cref="AuthorityPlan"/> decides when, and <see cref="CommandLevels"/> whether it is possible. One call
+/// at a time.
 /// </summary>
-/// <param name="levels">Queries the command levels of the other nodes.</param>
-internal sealed class CaRotator(ClusterMetadata metadata, LevelQuery levels, TimeProvider time)
+internal sealed class CaRotator(ClusterMetadata metadata, IRpcClient rpcs, TimeProvider time)
 {
-    private readonly RenewalPlan _plan = new();
-    private (AuthorityRecord? Record, CertificateLife Life) _issuing;
+    private (AuthorityRecord Record, AuthorityPlan Plan)? _leading;
 
-    /// <summary>When the current authority expires.</summary>
-    public DateTimeOffset EndsAt => _issuing.Life.EndsAt;
+    /// <summary>When the current authority expires; known only on the leader.</summary>
+    public DateTimeOffset EndsAt => _leading?.Plan.EndsAt ?? default;
 
-    /// <summary>Replaces the authority if that is due.</summary>
+    /// <summary>Changes the authorities if that is due.</summary>
+    /// <param name="passed">The running time since the last call.</param>
     /// <returns>A message if the replacement keeps failing; otherwise null.</returns>
-    public async Task<string?> LookAsync(CancellationToken cancellationToken)
+    public async Task<string?> LookAsync(TimeSpan passed, CancellationToken cancellationToken)
     {
         ClusterState state = metadata.State;
         if (!metadata.IsLeader || state.Authority is not { KeyPem.Length: > 0 } record)
         {
+            _leading = null;
             return null;
         }
 
-        if (!ReferenceEquals(_issuing.Record, record))
+        if (_leading?.Record != record)
         {
-            using var issuing = ClusterAuthority.Load(record.CertificatePem, record.KeyPem, time);
-            _issuing = (record, issuing.Life);
+            _leading = (record, new AuthorityPlan(AuthorityLine.TermsIn(record.CertificatePem)));
         }
 
-        // Do nothing if this node's clock is behind.
-        DateTimeOffset now = time.GetUtcNow();
-        CertificateLife life = _issuing.Life;
-        if (now >= life.BeganAt && _plan.IsDue(life, now))
+        (AuthorityPlan plan, DateTimeOffset now) = (_leading!.Value.Plan, time.GetUtcNow());
+        if (plan.Pass(passed, now) &&
+            plan.Decide(await PollAsync(state, cancellationToken), now) is { } change &&
+            await ApplyAsync(state, change, cancellationToken) is { } problem)
         {
-            _plan.End(await ReplaceAsync(state, record, cancellationToken), now);
+            plan.Fail(problem);
         }
 
-        return _plan.ProblemAt(life, now);
+        return plan.Problem;
     }
 
-    private async Task<string?> ReplaceAsync(
-        ClusterState state, AuthorityRecord record, CancellationToken cancellationToken)
+    private Task<PolledMember[]> PollAsync(ClusterState state, CancellationToken cancellationToken) =>
+        Task.WhenAll(state.Nodes.Where(node => node.IsMember).Select(async node => new PolledMember(
+            node.Name, metadata.Voters.Contains(NodePorts.Normalize(node.Address), StringComparer.Ordinal),
+            await AskAsync(node, cancellationToken))));
+
+    private async Task<TrustReport?> AskAsync(NodeRecord node, CancellationToken cancellationToken)
     {
         try
         {
-            if (await levels.ProblemOfAsync(ClusterRules.AuthorityLevel, cancellationToken) is { } problem)
+            return await rpcs.AskAsync(node, NodeRpcs.Trust, Nothing.Value, cancellationToken);
+        }
+        catch (CommandException)
+        {
+            return null;
+        }
+    }
+
+    private async Task<string?> ApplyAsync(
+        ClusterState state, AuthorityChange change, CancellationToken cancellationToken)
+    {
+        try
+        {
+            if (await metadata.Levels.ProblemOfAsync(ClusterRules.AuthorityLevel, cancellationToken) is
+                { } problem)
             {
                 return problem;
             }
 
+            AuthorityRecord record = state.Authority!;
+            string line = AuthorityLine.Without(record.CertificatePem, change.Dropped);
             using var issuing = ClusterAuthority.Load(record.CertificatePem, record.KeyPem, time);
-            AuthorityRecord next = issuing.Succeed(
-                new ClusterId(HexIds.Parse(state.Cluster)), record.CertificatePem);
+            AuthorityRecord next = change.Replaces
+                ? issuing.Succeed(new ClusterId(HexIds.Parse(state.Cluster)), line)
+                : record with { CertificatePem = line };
             return (await metadata.ExecuteAsync(
                 new ReplaceAuthority(record.CertificatePem, next), cancellationToken))
                 .Problem;

@@ -41,7 +41,8 @@ internal sealed class CertificateRenewer : IAsyncDisposable
     }
 
     /// <summary>Runs any renewal that is due.</summary>
-    public async Task LookAsync(CancellationToken cancellationToken)
+    /// <param name="passed">The running time since the last call.</param>
+    public async Task LookAsync(TimeSpan passed, CancellationToken cancellationToken)
     {
         await _turn.WaitAsync(cancellationToken);
         try
@@ -57,7 +58,7 @@ internal sealed class CertificateRenewer : IAsyncDisposable
                 "certificate", $"the certificate of node {_node.Name}", _credentials.Life.EndsAt,
                 _credentials.Problem);
             KeepAuthority();
-            string? stays = await _authority.LookAsync(cancellationToken);
+            string? stays = await _authority.LookAsync(passed, cancellationToken);
             Tell("authority", "the authority of the cluster", _authority.EndsAt, stays);
         }
         finally
@@ -80,7 +81,7 @@ internal sealed class CertificateRenewer : IAsyncDisposable
         {
             try
             {
-                await LookAsync(_ending.Token);
+                await LookAsync(s_period, _ending.Token);
             }
             catch (Exception failure) when (!_ending.IsCancellationRequested)
             {

@@ -40,6 +40,7 @@ internal sealed class LocalAgent(
             return Task.CompletedTask;
         });
         routes.Map(NodeRpcs.Renew, RenewAsync);
+        routes.Map(NodeRpcs.Trust, (_, _) => Task.FromResult(credentials.Report()));
     }
 
     private async Task<NodeReport> ReportAsync(ReportScope? only)

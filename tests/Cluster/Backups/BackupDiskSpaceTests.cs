@@ -86,7 +86,7 @@ public sealed class BackupDiskSpaceTests
         string key = new LockName(LockKind.Prune, "far", "elsewhere", 1, "0").Key;
         await store.PutAsync(key, ReadOnlyMemory<byte>.Empty, default);
         await store.PutAsync(key, ReadOnlyMemory<byte>.Empty, default);
-        File.SetLastWriteTimeUtc($"{root}/{key}", DateTime.UnixEpoch);
+        File.SetLastWriteTimeUtc($"{root}/{key}", DateTime.UtcNow.AddHours(-1));
     }
 
     // Until not even an empty file can be created.

@@ -177,17 +177,8 @@ public sealed class ScheduleRetentionTests
     }
 
     // The daemon starts at noon, so that no period ends during a test.
-    private void SetDay(TestNode node, int day)
-    {
-        Assert.SkipUnless(File.Exists("/usr/bin/faketime"), "faketime is not installed");
-        long aheadSeconds = (long)(_today.AddDays(day + 0.5) - DateTimeOffset.UtcNow).TotalSeconds + 1;
-        node.Program =
-        [
-            "env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", $"FAKETIME=+{aheadSeconds}",
-            "FAKETIME_DONT_FAKE_MONOTONIC=1", "FAKETIME_FORCE_MONOTONIC_FIX=0", "NO_FAKE_STAT=1",
-            .. Qublk.Command,
-        ];
-    }
+    private void SetDay(TestNode node, int day) =>
+        node.SetClock(_today.AddDays(day + 0.5).AddSeconds(1) - DateTimeOffset.UtcNow);
 
     private string NameOf(int day) => $"@auto-{_today.AddDays(day):yyyyMMdd}";
 

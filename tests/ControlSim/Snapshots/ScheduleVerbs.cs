@@ -20,6 +20,7 @@ internal static class ScheduleVerbs
             SnapshotApi.DeleteSnapshotSchedule.For("gold"), Nothing.Value,
             state => state.Schedules.All(one => one.Snapshots is null))),
         new("hours pass", 6, PassAsync),
+        new("the leader's clock leaps", 2, LeapAsync),
         new("backup schedules", 1, ScheduleBackupsAsync),
     ];
 
@@ -48,6 +49,22 @@ internal static class ScheduleVerbs
         step.World.Clock.LeapMs += step.Random.Pick([1, 1, 24]) * HourMs;
         step.World.Trace?.Invoke($"it is {step.World.Time.GetUtcNow():u}");
         return step.World.Time.DelayAsync(3000);
+    }
+
+    // For longer than the scheduler sleeps. Each leap lands earlier than the one before, because a second
+    // leap further ahead looks like a cluster that was off twice.
+    private static async Task LeapAsync(Step step)
+    {
+        World world = step.World;
+        var leap = new Fault("leap of the clock", disk =>
+        {
+            LocalTime? time = disk.Host.Daemon?.Time;
+            time?.OffsetMs = (5000 * 24 * HourMs) - (world.NowMs * 24 * HourMs / 1000);
+            return () => time?.OffsetMs = 0;
+        });
+        world.Faults++;
+        await leap.RunAsync((step.Cluster.Leader?.Host ?? step.Cluster.Hosts[0]).Disks[0], lastsMs: 12_000);
+        world.Faults--;
     }
 
     private static async Task ScheduleBackupsAsync(Step step)

@@ -250,14 +250,17 @@ internal sealed class SnapshotCheck(World world) : Check
             !cluster.States.Exists(state => state.VolumeWithId(key.Volume)?.Restore?.Undo == snapshot.Name);
     }
 
-    // A rule keeps the first snapshot of each period, until it has those of enough later periods.
+    // A rule keeps the first snapshot of each period, until it has those of enough later periods. A
+    // snapshot from a clock that had leapt ahead displaces only others of its kind.
     private bool HasReleased(Cluster cluster, string volume, RetentionRule rule, ScheduledSnapshot snapshot)
     {
         int count = cluster.States
             .SelectMany(state => state.VolumeWithId(volume)?.RetentionRules(state) ?? [])
             .Where(rule.Is).Min(one => one.Count);
+        bool IsMisdated(ScheduledSnapshot one) => one.At > world.Time.GetUtcNow().AddYears(1);
         IEnumerable<ScheduledSnapshot> taken = ScheduledSnapshot.Among(
-            _known.Where(one => one.Key.Volume == volume).Select(one => one.Value.Record));
+            _known.Where(one => one.Key.Volume == volume).Select(one => one.Value.Record))
+            .Where(one => IsMisdated(snapshot) || !IsMisdated(one));
         return !taken.Where(one => one.Rules is [] || one.Rules.Any(rule.Is)).OrderBy(one => one.At)
             .DistinctBy(one => rule.Period.StartOf(one.At)).TakeLast(count)
             .Any(one => one.Name == snapshot.Name);

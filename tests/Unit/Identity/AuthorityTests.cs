@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Metadata;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Security;
@@ -43,6 +44,35 @@ public sealed class AuthorityTests : IDisposable
         // Tokens created now work too, while both authorities are trusted and after the first has expired.
         await cluster.NewNode().BeginAsync(await cluster.TokenAsync());
         await cluster.PassAsync(s_own / 2);
+        _ = Assert.Single(AuthorityLine.TermsIn(cluster.Authority));
+        await cluster.NewNode().BeginAsync(await cluster.TokenAsync());
+        await cluster.AllAnswerAsync();
+    }
+
+    [Fact]
+    public async Task AClusterThatWasOffBeyondTheEndOfItsAuthorityGetsAnother()
+    {
+        await using CalendarCluster cluster = await CalendarCluster.OfAsync(2);
+        string first = cluster.Authority;
+        await Task.WhenAll(cluster.Nodes.Select(node => node.StopAsync()));
+        cluster.Clock.Offset += s_own * 1.1;
+        await Task.WhenAll(cluster.Nodes.Select(node => node.StartAsync()));
+        await cluster.SettleAsync();
+        Assert.Equal(first, cluster.Authority);
+        await UntilReplacedAsync(cluster);
+        await cluster.PassAsync(AuthorityPlan.Agreement);
+        await cluster.AllAnswerAsync();
+    }
+
+    [Fact]
+    public async Task AnAuthorityFromTheFutureIsReplacedOnceTheClockIsRight()
+    {
+        await using CalendarCluster cluster = await CalendarCluster.OfAsync(1);
+        cluster.Clock.Offset = s_own * 1.3;
+        await UntilReplacedAsync(cluster);
+        cluster.Clock.Offset = TimeSpan.Zero;
+        await UntilReplacedAsync(cluster);
+        await cluster.PassAsync(TimeSpan.FromHours(2));
         await cluster.NewNode().BeginAsync(await cluster.TokenAsync());
         await cluster.AllAnswerAsync();
     }
@@ -54,7 +84,7 @@ public sealed class AuthorityTests : IDisposable
         using var second = ClusterAuthority.Load(next.CertificatePem, next.KeyPem, _time);
         Assert.NotEqual(_first.Hash, second.Hash, StringComparer.Ordinal);
         using X509Certificate2 issued = IssuedBy(second);
-        var trusted = new TrustedAuthorities(() => _first.CertificatePem, _time);
+        var trusted = new TrustedAuthorities(() => _first.CertificatePem);
         Assert.False(AuthorityLine.IsIssuedBy(issued, trusted.Now, []));
 
         // A member's key, or any other key, certifies another authority with the same name.
@@ -74,21 +104,21 @@ public sealed class AuthorityTests : IDisposable
     }
 
     [Fact]
-    public void AnExpiredAuthorityIsTrustedOnlyIfItIsTheNewestKnown()
+    public void AFormerAuthorityIsTrustedUntilItIsDropped()
     {
         using X509Certificate2 issued = IssuedBy(_first);
-        _time.Offset = s_own * 2 / 3;
-        AuthorityRecord next = _first.Succeed(s_cluster, _first.CertificatePem);
-        var both = new TrustedAuthorities(() => next.CertificatePem, _time);
-        var old = new TrustedAuthorities(() => _first.CertificatePem, _time);
-        Assert.True(AuthorityLine.IsIssuedBy(issued, both.Now, []));
         _time.Offset = s_own + TimeSpan.FromDays(1);
-        Assert.False(AuthorityLine.IsIssuedBy(issued, both.Now, []));
+        AuthorityRecord next = _first.Succeed(s_cluster, _first.CertificatePem);
+        string line = next.CertificatePem;
+        var trusted = new TrustedAuthorities(() => line);
+        Assert.True(AuthorityLine.IsIssuedBy(issued, trusted.Now, []));
+        line = AuthorityLine.Without(line, [_first.Hash]);
+        Assert.False(AuthorityLine.IsIssuedBy(issued, trusted.Now, []));
 
         // A node that was away this long knows only the old authority, and verifies the next one with it.
-        Assert.True(AuthorityLine.IsIssuedBy(issued, old.Now, []));
+        var old = new TrustedAuthorities(() => _first.CertificatePem);
         using var second = ClusterAuthority.Load(next.CertificatePem, next.KeyPem, _time);
-        AuthorityRecord third = second.Succeed(s_cluster, next.CertificatePem);
+        AuthorityRecord third = second.Succeed(s_cluster, line);
         Assert.Equal(2, AuthorityLine.CertificatesIn(third.CertificatePem).Count);
         Assert.True(old.Hear(third.CertificatePem));
         using var last = ClusterAuthority.Load(third.CertificatePem, third.KeyPem, _time);
@@ -134,6 +164,19 @@ public sealed class AuthorityTests : IDisposable
             CommandStatus.Conflict, "meanwhile", new ReplaceAuthority("certificate", new("x", "y")));
         Assert.Equal((next, ClusterRules.AuthorityLevel, revision),
             (world.State.Authority, world.State.Level, world.State.Revision));
+    }
+
+    // A node that has just started does not lead yet.
+    private static Task UntilReplacedAsync(CalendarCluster cluster)
+    {
+        string before = cluster.Authority;
+        return Wait.UntilAsync(
+            async () =>
+            {
+                await cluster.PassAsync(AuthorityPlan.Agreement);
+                return cluster.Authority != before;
+            },
+            () => "the authority stays");
     }
 
     private static X509Certificate2 IssuedBy(ClusterAuthority authority) => X509Certificate2.CreateFromPem(

@@ -79,9 +79,10 @@ internal sealed class CalendarCluster : IAsyncDisposable
     {
         for (TimeSpan left = time; left >= TimeSpan.Zero; left -= Month)
         {
-            Clock.Offset += left < Month ? left : Month;
+            TimeSpan step = left < Month ? left : Month;
+            Clock.Offset += step;
             await Task.WhenAll(_nodes.Where(node => node.IsAtWork)
-                .Select(node => node.Runtime.Certificates.LookAsync(CancellationToken.None)));
+                .Select(node => node.Runtime.Certificates.LookAsync(step, CancellationToken.None)));
         }
     }
 

@@ -49,6 +49,18 @@ public sealed class ClockTests
     }
 
     [Fact]
+    public async Task ATokenFromTheFutureAdmitsNobody()
+    {
+        await using CalendarCluster cluster = await CalendarCluster.OfAsync(1);
+        cluster.Clock.Offset = TimeSpan.FromDays(45);
+        string token = await cluster.TokenAsync();
+        cluster.Clock.Offset = TimeSpan.Zero;
+        CommandException refused =
+            await Assert.ThrowsAsync<CommandException>(() => cluster.NewNode().BeginAsync(token));
+        Assert.Contains("dated in the future", refused.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task ANodeKeepsItsKeyWhereTheClocksAreFarApart()
     {
         await using CalendarCluster cluster = await CalendarCluster.OfAsync(2);

@@ -21,7 +21,7 @@ public sealed class ClusterTrustTests : IDisposable
     {
         _authority = ClusterAuthority.Create(new ClusterId(7), _time);
         _trust = new ClusterTrust(
-            new TrustedAuthorities(() => _authority.CertificatePem, _time), () => _world.State, _time);
+            new TrustedAuthorities(() => _authority.CertificatePem), () => _world.State, _time);
         (_, string request) = NewKey();
         var authority = new AuthorityRecord(_authority.CertificatePem, _authority.ExportKey());
         _world.Done(new MakeCluster(ClusterWorld.Id(7), authority, ClusterWorld.Candidate("a") with

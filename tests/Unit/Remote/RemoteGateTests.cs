@@ -54,7 +54,7 @@ public sealed class RemoteGateTests
             ],
         };
         var trust = new ClusterTrust(
-            new TrustedAuthorities(() => host.AuthorityLine, TimeProvider.System), () => state,
+            new TrustedAuthorities(() => host.AuthorityLine), () => state,
             TimeProvider.System);
         using var client = X509Certificate2.CreateFromPem(key.CertificatePem);
         Assert.Equal(new(new(2), null), trust.Identify(node, []));

@@ -79,7 +79,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
             [
                 $"backup run {Common} --socket /socket --local --naming-key-file /n --freeze" + owner,
                 $"backup prune {Common} --keep-last 1 --keep-daily 7 --keep-weekly 4 --keep-monthly 0 --yes" +
-                    owner,
+                    owner + " --schedule-hours 24",
                 $"backup verify {Common} --restore --scratch /s --key-file /k --check /p",
             ],
             _lines.Select(one => string.Join(' ', one.Line)), StringComparer.Ordinal);

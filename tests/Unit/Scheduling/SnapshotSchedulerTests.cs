@@ -78,14 +78,18 @@ public sealed class SnapshotSchedulerTests
     }
 
     [Fact]
-    public async Task AYearOffIsMadeUpOnceAndDeletesOnlyWhatThatReplaces()
+    public async Task AYearOffIsMadeUpOnceAndDeletesNothingOlderForTwoDays()
     {
         _volume = _volume with { SnapshotSchedule = new(24, 0, 0) };
         await PassAsync(TimeSpan.FromDays(2), s_hour);
         string[] before = Names;
         _clock.Now += TimeSpan.FromDays(365);
         await PassAsync(s_minute * 20, s_minute);
-        Assert.Equal([.. before[1..], "auto-20270103-103000"], Names);
+        Assert.Equal([.. before, "auto-20270103-103000"], Names);
+        await PassAsync(s_hour * 47, s_hour);
+        Assert.Equal([.. before, "auto-20270103-103000"], Names[..^24]);
+        await PassAsync(s_hour, s_hour);
+        Assert.Equal((24, "auto-20270104-115000"), (Names.Length, Names[0]));
     }
 
     [Fact]
@@ -196,7 +200,14 @@ public sealed class SnapshotSchedulerTests
                         "b", s_start) with { IsScheduled = one.IsScheduled, Rules = rules })),
                     s_start).Expired().Select(one => one.Name),
                 StringComparer.Ordinal);
-            Assert.Subset(Expired(all), Expired(all.Where(one => one.Item2)));
+
+            // Only the whole list may show that a snapshot is the first after a pause.
+            DateTimeOffset[][] series = WrongClock.Series(
+                all.Where(one => one.Item3 && one.Item1 <= 60).Select(one => s_start.AddMinutes(one.Item1)),
+                at => at, rules.Min(rule => rule.Period).Length(), s_start);
+            HashSet<string> ofPart = Expired(all.Where(one => one.Item2));
+            ofPart.ExceptWith(series is [_, [var first], _] ? [$"auto-{first:yyyyMMdd-HHmmss}"] : []);
+            Assert.Subset(Expired(all), ofPart);
             Assert.DoesNotContain(Expired(all), name => name.EndsWith('m'));
         },
         iter: 2000);

@@ -23,7 +23,7 @@ internal static class BackupLines
             "--keep-weekly", $"{keep.Weekly}", "--keep-monthly", $"{keep.Monthly}",
             .. Option("--keep-hourly", keep.Hourly > 0 ? $"{keep.Hourly}" : null),
             .. Option("--keep-yearly", keep.Yearly > 0 ? $"{keep.Yearly}" : null), "--yes",
-            .. Owner(volume, schedule),
+            .. Owner(volume, schedule), "--schedule-hours", $"{(int)schedule.Period.Length().TotalHours}",
         ];
 
     /// <summary>Looks for a backup; without one, lists those of a name that no volume can have.</summary>
