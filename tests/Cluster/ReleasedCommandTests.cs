@@ -40,6 +40,7 @@ public sealed partial class ReleasedCommandTests
         // Delta is a cluster of its own, which a standby follows.
         await using TestCluster cluster = await TestCluster.PrepareAsync(4, node =>
         {
+            node.Settings["nvme"] = "on";
             if (node.Name == "delta")
             {
                 node.Settings["remote"] = $"{node.Address}:7454";

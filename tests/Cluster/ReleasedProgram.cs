@@ -23,6 +23,7 @@ internal static class ReleasedProgram
         First => 0,
         "d390aba" => 8,
         "788a804" => 13,
+        "e7d0bda" => 17,
         _ => throw new ArgumentException($"The level of release {release} is not listed.", nameof(release)),
     };
 

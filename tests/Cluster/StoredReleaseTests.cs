@@ -1,8 +1,10 @@
 using System.Text.Json;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Nvme;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
+using NvmeClient = Ublk.Node.Drills.History.NvmeClient;
 
 namespace Ublk.Tests.Cluster;
 
@@ -64,6 +66,11 @@ public sealed partial class StoredReleaseTests : IDisposable
             if (level >= ClusterRules.StandbyLevel)
             {
                 await UsePoliciesAndStandbyAsync(cluster, kept, content);
+            }
+
+            if (level >= ClusterRules.NvmeLevel)
+            {
+                await UseNvmeAsync(cluster, content["outside"]);
             }
 
             foreach ((string volume, TestNode host) in
@@ -130,6 +137,25 @@ public sealed partial class StoredReleaseTests : IDisposable
         Assert.Contains(
             "\"weekly\": 3", (await alpha.DoAsync("snapshot", "schedule", "show", "pair", "--json")).Output);
         Assert.Equal("auto", (await alpha.VolumeAsync("pair"))!.Value.GetProperty("degrade").GetString());
+    }
+
+    // The host finds its volume attached, without any command.
+    private static async Task UseNvmeAsync(TestCluster cluster, StoredContent content)
+    {
+        await using NvmeClient host =
+            NvmeBed.Connect((await cluster.Alpha.ExportOfAsync("outside")).Subsystem, cluster.Nodes);
+        List<byte> read = [];
+        byte[] block = new byte[BlockRecord.Bytes];
+        while (read.Count < content.SizeBytes)
+        {
+            Task<int> status = host.TransferAsync(isWrite: false, read.Count, block);
+            Assert.Equal(0, await status.WaitAsync(Wait.Limit));
+            read.AddRange(block);
+        }
+
+        Assert.Equal(content, StoredContent.Of([.. read]));
+        Assert.Equal(0, await host.WriteAsync(7, isFua: true));
+        Assert.Equal(7, await host.ReadAsync());
     }
 
     // On the node that was behind.

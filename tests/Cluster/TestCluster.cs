@@ -156,6 +156,7 @@ internal sealed class TestCluster : IAsyncDisposable
     public static async Task<TestCluster> ReopenAsync(string network, Func<string, Task> layAsync)
     {
         var cluster = new TestCluster(3, isApart: false, network);
+        cluster.Nodes.ToList().ForEach(node => node.Settings["nvme"] = "on");
         await cluster.GuardAsync(async () =>
         {
             await layAsync(cluster._directory.FullName);
