@@ -24,8 +24,10 @@ internal sealed record MemberStep(Member Member, string? Obstacle, MemberAction 
 /// will return, so volumes must survive if it never does, detached ones too. No threads, clocks or I/O.
 /// </summary>
 /// <param name="staying">The volumes of DaemonSets' pods, which no drain detaches.</param>
+/// <param name="snapshots">Those of all volumes; they may be left out unless a member is going.</param>
 internal sealed class DrainPlan(
-    ClusterView cluster, IReadOnlyList<Member> members, IReadOnlySet<string> staying, DateTimeOffset now)
+    ClusterView cluster, IReadOnlyList<Member> members, IReadOnlySet<string> staying,
+    IReadOnlyList<SnapshotView> snapshots, DateTimeOffset now)
 {
     // A cordon does not tell whether a drain follows, so cordoned Nodes take turns. kubectl repeats a refused
     // eviction every 5 s.
@@ -62,7 +64,7 @@ internal sealed class DrainPlan(
     private MemberStep StepOf(Member member)
     {
         NodeView node = member.View;
-        if (member is { IsCordoned: false, IsLeaving: false, HasNewHost: false })
+        if (!member.IsGoing)
         {
             bool isBack = member is { HasOurCordon: true, IsAway: false };
             return new(member, null, isBack ? MemberAction.Uncordon : MemberAction.None);
@@ -104,7 +106,7 @@ internal sealed class DrainPlan(
         }
 
         MemberStep[] waits = [.. VolumesOn(member).Select(one => WaitFor(one, member)).OfType<MemberStep>()];
-        return waits.MaxBy(one => one.Action) ??
+        return waits.MaxBy(one => one.Action) ?? WaitForLastCopy(member) ??
             new(member, MajorityObstacle(member) ?? SnapshotObstacle(member) ?? TurnObstacle(member));
     }
 
@@ -139,7 +141,7 @@ internal sealed class DrainPlan(
             return new(member, "no other node can take its vote; add a node");
         }
 
-        return MajorityObstacle(member) is { } majority ? new(member, majority)
+        return (LastCopyObstacle(member) ?? MajorityObstacle(member)) is { } obstacle ? new(member, obstacle)
             : new(member, "it is being removed from the storage cluster", MemberAction.Remove);
     }
 
@@ -157,6 +159,13 @@ internal sealed class DrainPlan(
             volume.Replicas.Count(IsFit) < NeededBy(volume)) is { } needy)
         {
             return $"volume {needy.Name} may need its old files; {advice}";
+        }
+
+        // A replica that was rebuilt elsewhere has left its snapshots with the old files.
+        if (SnapshotsOn(member).FirstOrDefault(
+            one => one.State == SnapshotState.AtRisk || HasLastCopyOn(one, member)) is { } snapshot)
+        {
+            return $"snapshot {snapshot.Volume}@{snapshot.Name} may need its old files; {advice}";
         }
 
         return member.View.AllDisks().Any(disk => disk.Name != DiskRecord.FirstName)
@@ -195,6 +204,37 @@ internal sealed class DrainPlan(
                 $"volume {volume.Name} needs its replica here, and no other node can take that; add a node");
         }
 
+        return MoveReplica(volume, member);
+    }
+
+    // A replica takes its snapshots along.
+    private MemberStep? WaitForLastCopy(Member member)
+    {
+        HashSet<string> needy =
+            [.. from one in SnapshotsOn(member) where HasLastCopyOn(one, member) select one.Volume];
+        if (member.View.IsReachable && VolumesOn(member).FirstOrDefault(
+            one => needy.Contains(one.Name) && HasSpareNode(one)) is { } volume)
+        {
+            return MoveReplica(volume, member);
+        }
+
+        return LastCopyObstacle(member) is { } obstacle ? new(member, obstacle) : null;
+    }
+
+    private string? LastCopyObstacle(Member member) =>
+        SnapshotsOn(member).FirstOrDefault(one => HasLastCopyOn(one, member)) is { } last
+            ? $"no node that stays has a copy of snapshot {last.Volume}@{last.Name}; unless it is being " +
+                $"copied, add a node, or give it up: qublk snapshot delete {last.Volume}@{last.Name}"
+            : null;
+
+    private IEnumerable<SnapshotView> SnapshotsOn(Member member) => snapshots.Where(
+        one => one.Copies?.Any(copy => copy.Node == member.Name) ?? one.Node == member.Name);
+
+    private bool HasLastCopyOn(SnapshotView snapshot, Member member) => (snapshot.Copies ?? []).All(
+        copy => copy.Node == member.Name || copy.IsDamaged == true || _away.Contains(copy.Node));
+
+    private MemberStep MoveReplica(VolumeView volume, Member member)
+    {
         uint replica = volume.Replicas.First(one => one.Node == member.Name).Id;
         string title = $"replacement of replica {replica} of volume {volume.Name}";
         return WithJob(member, title, MemberAction.MoveReplica) with { Replica = (volume.Name, replica) };

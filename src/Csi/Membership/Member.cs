@@ -44,6 +44,9 @@ internal sealed record Member(NodeView View, KubeNode? Host)
 
     public bool IsCordoned => Host?.IsCordoned == true;
 
+    /// <summary>Whether its drain, removal or replacement is to be decided.</summary>
+    public bool IsGoing => IsCordoned || IsLeaving || HasNewHost;
+
     public bool NeedsGuard => View.IsVoter || View.AllDisks().Count > 0;
 
     /// <summary>Whether it is off, or may be switched off at any moment.</summary>

@@ -70,8 +70,13 @@ internal sealed class MemberController(ControllerContext context, string release
 
         bool isEnabled = template.Annotation(Enabled) != "false";
         Member[] members = MembersOf(cluster, state, template, guards, daemons);
+        bool needsSnapshots = cluster.Leader is not null && members.Any(one => one.IsGoing) &&
+            cluster.Volumes.Any(volume => volume.Snapshots is not null);
+        IReadOnlyList<SnapshotView> snapshots = needsSnapshots
+            ? (await context.Daemon.CallAsync(SnapshotApi.Snapshots, ended)).Snapshots : [];
         List<MemberStep> steps =
-            new DrainPlan(cluster, members, VolumesOfDaemonSets(state), context.Time.GetUtcNow()).Steps()
+            new DrainPlan(cluster, members, VolumesOfDaemonSets(state), snapshots, context.Time.GetUtcNow())
+                .Steps()
                 .FindAll(step => isEnabled || step.Member is { IsLeaving: true } or { IsCordoned: false });
         template = await RecordAsync(template, Hosted,
             members.Where(one => one.IsDeleted || (daemons is not null && one.Host is not null)), ended);

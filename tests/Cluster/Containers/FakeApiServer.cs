@@ -19,7 +19,7 @@ internal sealed class FakeApiServer : IAsyncDisposable
     private readonly ConcurrentDictionary<string, (KubeKind Kind, string Json)> _objects =
         new(StringComparer.Ordinal);
 
-    private readonly ConcurrentQueue<string> _asked = new();
+    private readonly ConcurrentQueue<string> _asked = new(), _bodies = new();
     private readonly Certificates _certificates = new();
     private readonly WebApplication _server;
 
@@ -53,6 +53,10 @@ internal sealed class FakeApiServer : IAsyncDisposable
         return Wait.UntilAsync(
             () => _asked.Contains(path, StringComparer.Ordinal) || !_objects.ContainsKey(path));
     }
+
+    /// <summary>Whether the body of any request, such as an event or a patch, has had a text.</summary>
+    public bool HasReceived(string text) =>
+        _bodies.Any(body => body.Contains(text, StringComparison.Ordinal));
 
     public Task UntilGoneAsync(KubeKind kind, string key) =>
         Wait.UntilAsync(() => !_objects.ContainsKey(kind.PathOf(key)), $"{kind.Kind} {key} stays");
@@ -91,6 +95,7 @@ internal sealed class FakeApiServer : IAsyncDisposable
         string body = await new StreamReader(request.Body).ReadToEndAsync(call.RequestAborted);
         string reply = "{}";
         _asked.Enqueue(path);
+        _bodies.Enqueue(body);
         if (request.Query.ContainsKey("watch"))
         {
             await call.Response.Body.FlushAsync(call.RequestAborted);
@@ -98,8 +103,10 @@ internal sealed class FakeApiServer : IAsyncDisposable
         }
         else if (request.Query.ContainsKey("limit"))
         {
-            string items = string.Join(
-                ',', from one in _objects.Values where one.Kind.PathIn(null) == path select one.Json);
+            string items = string.Join(',',
+                from one in _objects
+                where one.Value.Kind.PathIn(null) == path || Path.GetDirectoryName(one.Key) == path
+                select one.Value.Json);
             reply = $$"""{"metadata": {"resourceVersion": "1"}, "items": [{{items}}]}""";
         }
         else if (_objects.TryGetValue(path, out (KubeKind Kind, string Json) found))

@@ -19,6 +19,7 @@ public sealed class DrainPlanTests
 
     private readonly HashSet<string> _staying = [];
     private readonly List<JobView> _jobs = [];
+    private SnapshotView[] _snapshots = [];
     private VolumeView _volume = VolumeOn("abc", quorum: 2);
     private string? _leader = "a";
 
@@ -186,6 +187,37 @@ public sealed class DrainPlanTests
     }
 
     [Fact]
+    public void ASnapshotsLastCopyMovesOrHoldsItsNode()
+    {
+        Cordon('a');
+        _snapshots = [SnapshotOn("ad")];
+        Assert.Equal(Goes, Plan('a'));
+        _snapshots = [SnapshotOn("a") with { Copies = [new("a", 1), new("b", 2) { IsDamaged = true }] }];
+        Assert.Equal("MoveReplica", Plan('a'));
+
+        _snapshots = [SnapshotOn("ad")];
+        _members['d'] = _members['d'] with { IsDeleted = true };
+        Assert.EndsWith("qublk snapshot delete v@s", Plan('a'));
+        _volume = VolumeOn("bc", quorum: 1);
+        _members['d'] = _members['d'] with { IsDeleted = false };
+        _members['a'] = _members['a'] with { IsLeaving = true };
+        Assert.Equal("Remove", Plan('a'));
+        _snapshots = [SnapshotOn("a")];
+        Assert.EndsWith("qublk snapshot delete v@s", Plan('a'));
+    }
+
+    [Fact]
+    public void ANewHostWaitsForTheSnapshotsThatAFormerReplicaHasLeft()
+    {
+        _volume = VolumeOn("bcd", quorum: 2);
+        _members['a'] = _members['a'] with { HasNewHost = true };
+        _snapshots = [SnapshotOn("abc"), SnapshotOn("b") with { State = SnapshotState.AtRisk }];
+        Assert.Equal("AllowReplacement", Plan('a'));
+        _snapshots = [SnapshotOn("ab") with { State = SnapshotState.AtRisk }];
+        Assert.StartsWith("snapshot v@s may need its old files", Plan('a'));
+    }
+
+    [Fact]
     public void ANodeWhoseDisksDrainIsNoSpare()
     {
         Cordon('a');
@@ -237,6 +269,13 @@ public sealed class DrainPlanTests
         })],
     };
 
+    private static SnapshotView SnapshotOn(string nodes) => new()
+    {
+        Volume = "v", Name = "s", Node = nodes[..1], TakenAt = default, SizeBytes = 0, Mark = "",
+        Method = default, Consistency = default, OwnBytes = 0, IsScheduled = false,
+        State = SnapshotState.Safe, Copies = [.. nodes.Select(node => new SnapshotCopyView($"{node}", node))],
+    };
+
     private void Cordon(char name, NodeStanding standing = NodeStanding.Cordoned) =>
         _members[name] = _members[name] with
         {
@@ -246,7 +285,7 @@ public sealed class DrainPlanTests
 
     private List<MemberStep> Steps() => new DrainPlan(
         FailoverPlanTests.ClusterOf([]) with { Leader = _leader, Volumes = [_volume], Jobs = _jobs },
-        [.. _members.Values], _staying, DateTimeOffset.UnixEpoch).Steps();
+        [.. _members.Values], _staying, _snapshots, DateTimeOffset.UnixEpoch).Steps();
 
     private string Going() => string.Concat(from step in Steps() where step.MayGo select step.Member.Name);
 
