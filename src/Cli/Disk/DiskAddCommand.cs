@@ -65,18 +65,21 @@ internal static class DiskAddCommand
         DiskView? replaced = await ReplacedAsync(session, before);
         request = request with { Class = request.Class ?? replaced?.Class };
         bool grows = session.Value(s_size) > FileFacts.At(request.Path)?.SizeBytes;
-        if (setup is not null)
+        Task<DiskView> AskDaemonAsync(DiskRequest mounted) => replaced?.Path == mounted.Path
+            ? throw RequestRules.Wrong($"disk {replaced.Name} cannot replace itself")
+            : session.Cluster.CallAsync(DiskApi.AddDisk, mounted, session.Ended);
+
+        DiskView disk;
+        if (setup is null)
+        {
+            disk = await AskDaemonAsync(request);
+        }
+        else
         {
             await using FileStream turn = TakeTurn(session);
-            request = await setup.PrepareAsync(session, request, before, replaced);
+            disk = await setup.AddAsync(session, request, before, AskDaemonAsync);
         }
 
-        if (replaced?.Path == request.Path)
-        {
-            throw RequestRules.Wrong($"disk {replaced.Name} cannot replace itself");
-        }
-
-        DiskView disk = await session.Cluster.CallAsync(DiskApi.AddDisk, request, session.Ended);
         if (DiskCommands.IsInMemory(disk))
         {
             session.Output.Remark($"warning: {disk.Title()} is in memory, so a reboot loses its replicas. " +

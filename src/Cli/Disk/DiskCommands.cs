@@ -19,8 +19,12 @@ internal sealed class DiskCommands(CompletionNames names)
 
     /// <summary>A disk's state in a few words.</summary>
     public static string StateOf(DiskView disk) =>
-        (disk.State is { } state ? ValueWords.Of(state) : "unknown") + (disk.IsDraining ? ", draining" : "") +
-        (IsInMemory(disk) ? ", in memory" : "");
+        disk switch
+        {
+            { State: DiskState.Ok, FileFault.IsDeleted: true } => "deleted",
+            { State: { } state } => ValueWords.Of(state),
+            _ => "unknown",
+        } + (disk.IsDraining ? ", draining" : "") + (IsInMemory(disk) ? ", in memory" : "");
 
     public static bool IsInMemory(DiskView disk) =>
         disk.Findings?.Contains(DiskProbe.InMemory, StringComparison.Ordinal) == true;

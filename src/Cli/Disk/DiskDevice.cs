@@ -1,3 +1,4 @@
+using System.Globalization;
 using Ublk.Common;
 using Ublk.Uring;
 
@@ -7,6 +8,13 @@ namespace Ublk.Cli.Disk;
 /// <param name="entry">The device's directory in /sys.</param>
 internal sealed class DiskDevice(string path, DirectoryInfo entry)
 {
+    // A disk of any size is read in a few seconds, even if it spins.
+    private const int HeadMebibytes = 16, Samples = 512, SampleBytes = 128 << 10;
+    private const int Mebibyte = 1 << 20;
+
+    // The offset of sb_inprogress in the superblock of XFS.
+    private const int InProgressAt = 126;
+
     /// <summary>The kernel's name for it.</summary>
     public string Name => entry.Name;
 
@@ -21,12 +29,14 @@ internal sealed class DiskDevice(string path, DirectoryInfo entry)
     public bool IsHeldBy(DiskDevice other) => Path.Exists($"{entry.FullName}/holders/{other.Name}");
 
     /// <summary>Why it must not be formatted; null if it is blank.</summary>
-    public (string Problem, string Advice)? ObstacleOf(string[] mounts, DiskSignature[] signatures)
+    /// <param name="loops">The loop devices above it, which the kernel does not list as holders.</param>
+    public (string Problem, string Advice)? ObstacleOf(
+        string[] mounts, string[] loops, DiskSignature[] signatures)
     {
         string[] parts = [.. entry.EnumerateDirectories($"{entry.Name}*").Select(part => part.Name)];
         string[] holders = [.. entry.EnumerateDirectories("holders")
             .SelectMany(all => all.GetFileSystemInfos())
-            .Select(holder => holder.Name)];
+            .Select(holder => holder.Name), .. loops];
         if (mounts is [var at, ..])
         {
             return ($"is mounted at {at}", $"to use that filesystem: qublk disk add {at}");
@@ -54,7 +64,7 @@ internal sealed class DiskDevice(string path, DirectoryInfo entry)
                     : $"name a blank device, or see what it holds: wipefs {path}");
         }
 
-        if (!BeginsWithZeros())
+        if (!SeemsBlank())
         {
             return ("holds data of an unknown kind",
                 "name a blank device, or make and mount a filesystem yourself, and add its directory");
@@ -63,11 +73,25 @@ internal sealed class DiskDevice(string path, DirectoryInfo entry)
         return null;
     }
 
-    // Plain dm-crypt and raw databases have no signature.
-    private bool BeginsWithZeros()
+    /// <summary>Whether mkfs.xfs was interrupted on it. It must have the signature of XFS.</summary>
+    public bool HasUnfinishedXfs() => !IsZeros(InProgressAt, 1);
+
+    // Plain dm-crypt and raw databases have no signature, nor has a filesystem that begins at an offset.
+    private bool SeemsBlank()
+    {
+        long sectors = long.Parse(File.ReadAllText($"{entry.FullName}/size"), CultureInfo.InvariantCulture);
+        long mebibytes = sectors * 512 / Mebibyte;
+        return IsZeros(0, HeadMebibytes * Mebibyte) &&
+            IsZeros(Math.Max(0, (sectors * 512) - Mebibyte), Mebibyte) &&
+            Enumerable.Range(0, Samples).Select(sample => sample * mebibytes / Samples * Mebibyte).Distinct()
+                .All(offset => IsZeros(offset, SampleBytes));
+    }
+
+    private bool IsZeros(long offsetBytes, int lengthBytes)
     {
         using var device = new FileStream(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
-        byte[] bytes = new byte[1 << 20];
+        byte[] bytes = new byte[lengthBytes];
+        device.Position = offsetBytes;
         _ = device.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false);
         return !bytes.AsSpan().ContainsAnyExcept((byte)0);
     }

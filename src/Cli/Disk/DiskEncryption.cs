@@ -81,27 +81,51 @@ internal sealed class DiskEncryption(string disk, string[]? line, string? givenK
             $"nobody can read disk {disk}");
     }
 
-    /// <summary>Unlocks it, and makes its filesystem if it never had one.</summary>
+    /// <summary>The command that locks it again.</summary>
+    public string[] CloseCommand => ["cryptsetup", "close", Name];
+
+    /// <summary>Unlocks it; false if it was unlocked already.</summary>
     /// <param name="raw">The device with the header.</param>
-    public async Task OpenAsync(string raw, DiskSignature header)
+    public async Task<bool> OpenAsync(string raw)
     {
         if (DiskDevice.At(Device) is not { } open)
         {
             _ = await programs.RunAsync("cryptsetup", ["open", .. KeyOptions, raw, Name]);
+            return true;
         }
-        else if (!DiskDevice.At(raw)!.IsHeldBy(open))
+
+        if (!DiskDevice.At(raw)!.IsHeldBy(open))
         {
             throw DiskSetup.Refusal(
                 $"{Device} belongs to another device", $"see which: cryptsetup status {Name}");
         }
 
-        // Only the label decides this: a filesystem that is not recognised may just be damaged.
-        if (header.Label == DiskSignature.UnfinishedLabel)
+        return false;
+    }
+
+    /// <summary>Makes the filesystem under an unfinished header, unless somebody has made one.</summary>
+    /// <param name="isNew">Whether this command has written the header, so that the rest is noise.</param>
+    public async Task FinishAsync(string raw, bool isNew)
+    {
+        DiskSignature[] found = isNew ? [] : await programs.SignaturesOfAsync(Device);
+        if (found is not ([] or [{ IsOwn: true }]))
         {
-            await programs.MakeXfsAsync(Device, ["-f", .. DiskSetup.LayeredXfs]);
-            _ = await programs.RunAsync("cryptsetup", "config", $"--label={DiskSignature.OwnLabel}", raw);
+            throw DiskSetup.Refusal(
+                $"{Device} has a signature that 'disk add' has not made: {found[0].Type}",
+                "to use its data, unlock and mount it yourself, and add its directory");
         }
 
+        if (found is [] || DiskDevice.At(Device)!.HasUnfinishedXfs())
+        {
+            await programs.MakeXfsAsync(Device, ["-f", .. DiskSetup.LayeredXfs]);
+        }
+
+        _ = await programs.RunAsync("cryptsetup", "config", $"--label={DiskSignature.OwnLabel}", raw);
+    }
+
+    /// <summary>Has it unlocked at each boot.</summary>
+    public void UnlockAtBoot(DiskSignature header)
+    {
         // Without "headless", a missing key would keep the daemon waiting for a passphrase.
         if (line is null)
         {

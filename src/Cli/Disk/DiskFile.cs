@@ -13,9 +13,6 @@ internal sealed class DiskFile(string path, DiskPrograms programs)
     /// <summary>XFS needs 300 MB.</summary>
     public const long MinBytes = 512L << 20;
 
-    // The host's filesystem needs some space for the system, and for the node's metadata.
-    private const long SpareBytes = 1L << 30;
-
     /// <summary>The instance of qublk-disk@.service that attaches it at a boot.</summary>
     public string Unit => $"qublk-disk@{string.Concat(Encoding.UTF8.GetBytes(path[1..]).Select(Escaped))}" +
         ".service";
@@ -24,9 +21,10 @@ internal sealed class DiskFile(string path, DiskPrograms programs)
     private string Unfinished => $"{path}.{DiskSignature.UnfinishedLabel}";
 
     /// <summary>Refuses a size that the host's filesystem cannot guarantee.</summary>
-    /// <param name="disks">The disks whose promises to their replicas must hold.</param>
-    /// <param name="replaced">The one of them whose promises the file takes over.</param>
-    public void RequireSpace(long sizeBytes, IEnumerable<DiskView> disks, DiskView? replaced)
+    /// <param name="disks">
+    /// The disks whose promises must hold. Even replicas that will move to the file grow where they are.
+    /// </param>
+    public void RequireSpace(long sizeBytes, IEnumerable<DiskView> disks, double overcommit)
     {
         if (FileFacts.At(path)?.SizeBytes is { } now && now > sizeBytes)
         {
@@ -51,17 +49,21 @@ internal sealed class DiskFile(string path, DiskPrograms programs)
 
         DiskView[] beside = [.. disks.Where(disk => !disk.IsDead() && disk.Path is { } at &&
             PathStatus.DeviceOf(at) == PathStatus.DeviceOf(directory))];
-        long promised = beside.Where(disk => disk != replaced).Sum(disk => disk.PromisedBytes);
-        long spare = Math.Max(SpareBytes, beside.Max(disk => disk.KeptFreeBytes) ?? 0);
+        long promised = (long)(beside.Sum(disk => disk.PromisedBytes) / overcommit);
+        bool hasReplicas = beside.Any(disk => disk.Replicas > 0);
+        long spare = Math.Max(
+            hasReplicas ? DiskReserve.BesideReplicas(host.TotalSize) : DiskReserve.HostBytes,
+            beside.Max(disk => disk.KeptFreeBytes) ?? 0);
         long most = DiskSurvey.AllocatedBytesOf(File.Exists(path) ? path : Unfinished) +
             Math.Max(0, host.AvailableFreeSpace - promised - spare);
         if (sizeBytes > most)
         {
+            string later = hasReplicas ? ", and grow the file when the replicas have moved" : "";
             throw DiskSetup.Refusal(
                 $"{path} cannot have {Sizes.Format(sizeBytes)}: its filesystem has " +
                 $"{Sizes.Format(host.AvailableFreeSpace)} free, and must keep {Sizes.Format(spare)}" +
                 (promised > 0 ? $" and the {Sizes.Format(promised)} that are promised to replicas" : ""),
-                most >> 30 > 0 ? $"free some space, or give at most --size {most >> 30}G"
+                most >> 30 > 0 ? $"free some space, or give at most --size {most >> 30}G{later}"
                     : "free some space, or choose another path");
         }
     }
@@ -97,9 +99,8 @@ internal sealed class DiskFile(string path, DiskPrograms programs)
         // A discard would punch a hole into the file. The limit also stops requests to write zeros.
         await File.WriteAllTextAsync($"/sys/block/{Path.GetFileName(loop)}/queue/discard_max_bytes", "0");
 
-        // A device that existed already has kept its mode and size.
+        // A device that existed already has kept its mode.
         _ = await programs.RunAsync("losetup", "--direct-io=on", loop);
-        _ = await programs.RunAsync("losetup", "--set-capacity", loop);
         return loop;
     }
 

@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using Ublk.Common;
+using Ublk.Node.Disks;
 
 namespace Ublk.Cli.Disk;
 
@@ -7,7 +8,7 @@ namespace Ublk.Cli.Disk;
 internal sealed record DiskSignature(string Type, string Uuid, string Label)
 {
     /// <summary>The label of the filesystems and LUKS headers that 'disk add' makes.</summary>
-    public const string OwnLabel = "qublk";
+    public const string OwnLabel = BackingFile.Label;
 
     /// <summary>The label of a LUKS header until its filesystem is made.</summary>
     public const string UnfinishedLabel = "qublk-unfinished";
@@ -29,6 +30,15 @@ internal sealed class DiskPrograms(TimeProvider time)
             ExitCode.Failure, $"{program} has failed: {result.Error.Split('\n')[0]}",
             "remove the cause, and repeat the command");
     }
+
+    /// <summary>Returns whether the program has succeeded.</summary>
+    public async Task<bool> TryAsync(string program, params string[] arguments) =>
+        (await ResultAsync(program, arguments)).ExitCode == 0;
+
+    /// <summary>The loop devices above a file or device.</summary>
+    public async Task<string[]> LoopsOfAsync(string path) =>
+        (await RunAsync("losetup", "--noheadings", "--output", "NAME", "--associated", path))
+        .Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
 
     public async Task<string[]> MountsOfAsync(string device) =>
         [.. (await ResultAsync("findmnt", ["-ln", "-o", "TARGET", "-S", device])).LastLines(int.MaxValue)];

@@ -23,6 +23,9 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
     private readonly DiskDevice? _device = DiskDevice.At(path);
     private readonly DiskFile? _file = DiskDevice.At(path) is null ? new(path, programs) : null;
 
+    // The commands that take back what this run has attached, unlocked and mounted.
+    private readonly Stack<string[]> _undo = new();
+
     /// <summary>
     /// Options of mkfs.xfs above a file or LUKS: it discards nothing, and writes its log in whole blocks of
     /// what lies below. Direct I/O of 512 bytes stays possible.
@@ -39,24 +42,27 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
     public static string RealPathOf(string path) => Mount.Resolved(
         new FileInfo(path).LinkTarget is null ? path : File.ResolveLinkTarget(path, true)!.FullName);
 
-    /// <summary>Does all that, and returns the request that adds the mounted filesystem.</summary>
+    /// <summary>Does all that. A refused disk stays unmounted, and gets no line for the boot.</summary>
     /// <param name="disks">The disks of this node.</param>
-    /// <param name="replaced">The one of them whose replicas will move here.</param>
-    public async Task<DiskRequest> PrepareAsync(
-        AdminSession session, DiskRequest request, IReadOnlyList<DiskView> disks, DiskView? replaced)
+    /// <param name="add">Asks the daemon to add the mounted filesystem.</param>
+    public async Task<DiskView> AddAsync(
+        AdminSession session, DiskRequest request, IReadOnlyList<DiskView> disks,
+        Func<DiskRequest, Task<DiskView>> add)
     {
+        DiskView? DiskAt(string[] mounts) =>
+            disks.FirstOrDefault(disk => mounts.Contains(disk.Path, StringComparer.Ordinal));
         string[] mounts = _device is null ? [] : await programs.MountsOfAsync(path);
-        if (!layout.IsEncrypted &&
-            disks.FirstOrDefault(disk => mounts.Contains(disk.Path, StringComparer.Ordinal)) is { } known)
+        if (!layout.IsEncrypted && DiskAt(mounts) is { Path: { } at } known && !await LacksLineAsync(at))
         {
-            return request with { Path = known.Path!, Name = request.Name ?? known.Name };
+            return await add(request with { Path = at, Name = request.Name ?? known.Name });
         }
 
         string name = request.Name ?? _device?.Name ??
             RequestRules.Name("disk", Path.GetFileNameWithoutExtension(path).ToLowerInvariant());
         bool isNew = await IsBlankAsync(mounts);
         long sizeBytes = layout.SizeBytes ?? new FileInfo(path).Length;
-        _file?.RequireSpace(sizeBytes, disks, replaced);
+        ClusterView cluster = await session.Cluster.CallAsync(ClusterApi.Status, session.Ended);
+        _file?.RequireSpace(sizeBytes, disks, cluster.Overcommit);
         if (isNew)
         {
             request = request with { Name = name, Path = DirectoryFor(name) };
@@ -70,56 +76,33 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
             await FormatAsync(name, sizeBytes, session.Output);
         }
 
-        _file?.Allocate(sizeBytes);
-        string directory = await MountAsync(name);
+        (Layers layers, string directory, DiskView added) = await UndoingAsync(async () =>
+        {
+            Layers opened = await OpenAsync(name, isNew);
+            if (!isNew && DiskAt(await programs.MountsOfAsync(opened.Device)) is null)
+            {
+                await new DiskOwner(path, cluster, programs)
+                    .RequireOwnAsync(opened.Device, $"{AdminVerb.PathOf(session.Parse)}.disk-check");
+            }
+
+            string mounted = await MountAndGrowAsync(opened, name, sizeBytes);
+            return (opened, mounted, await add(request with { Path = mounted }));
+        });
+        await KeepMountedAsync(layers, directory);
         if (isNew)
         {
             session.Output.Remark($"qublk: {path} has XFS now, and a line in {BootTable.Fstab.FilePath}");
         }
 
-        return request with { Path = directory };
+        return added;
     }
 
     /// <summary>Mounts what 'disk add' has formatted, and returns the directory.</summary>
     public async Task<string> MountAsync(string name)
     {
-        if (await programs.SignaturesOfAsync(path) is not [{ IsOwn: true } signature])
-        {
-            throw ForeignFile();
-        }
-
-        string uuid = $"UUID={signature.Uuid}";
-        DiskEncryption? luks = signature.IsEncrypted
-            ? new(name, BootTable.Crypttab.LineOf(1, uuid), layout.KeyFile, programs) : null;
-        luks?.RequirePossible(isNew: false);
-        string raw = _file is null ? path : await _file.AttachAsync();
-        if (luks is not null)
-        {
-            await luks.OpenAsync(raw, signature);
-        }
-
-        string source = luks?.Device ?? (_file is null ? uuid : path);
-        string directory = await MountDeviceAsync(luks?.Device ?? raw, source, name);
-        if (ContainerLayer.IsPresent)
-        {
-            // The kernel delays this until the mount ends with the container.
-            _ = await programs.RunAsync("losetup", "--detach", raw);
-        }
-        else
-        {
-            await MountAtBootAsync(source, directory, luks);
-        }
-
-        if (layout.SizeBytes is not null)
-        {
-            if (luks is not null)
-            {
-                await luks.GrowAsync();
-            }
-
-            _ = await programs.RunAsync("xfs_growfs", "-d", directory);
-        }
-
+        Layers layers = await OpenAsync(name, isNew: false);
+        string directory = await MountDeviceAsync(layers.Device, layers.Source, name);
+        await KeepMountedAsync(layers, directory);
         return directory;
     }
 
@@ -144,6 +127,11 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
     private CommandException ForeignFile() => Refusal(
         $"{path} exists, and is not a disk that 'disk add' has made", "name a file that does not exist");
 
+    // A command was interrupted before its last step.
+    private async Task<bool> LacksLineAsync(string directory) =>
+        BootTable.Fstab.LineOf(1, directory) is null &&
+        await programs.SignaturesOfAsync(path) is [{ IsOwn: true }];
+
     // False for a disk that this command has made before. Anything else is refused.
     private async Task<bool> IsBlankAsync(string[] mounts)
     {
@@ -164,7 +152,8 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
             return false;
         }
 
-        if ((_device ?? throw ForeignFile()).ObstacleOf(mounts, signatures) is var (obstacle, advice))
+        if ((_device ?? throw ForeignFile()).ObstacleOf(mounts, await programs.LoopsOfAsync(path), signatures)
+            is var (obstacle, advice))
         {
             throw Refusal($"{path} {obstacle}", advice);
         }
@@ -200,6 +189,89 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
         await (_file?.CreateAsync(sizeBytes, WriteAsync) ?? WriteAsync(path));
     }
 
+    private async Task<T> UndoingAsync<T>(Func<Task<T>> work)
+    {
+        try
+        {
+            return await work();
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not (null or ExitCode.TimedOut))
+        {
+            // A daemon that has not answered may have taken the disk. A busy layer needs those below it.
+            foreach (string[] command in _undo)
+            {
+                if (!await programs.TryAsync(command[0], command[1..]))
+                {
+                    break;
+                }
+            }
+
+            throw;
+        }
+    }
+
+    private async Task<Layers> OpenAsync(string name, bool isNew)
+    {
+        if (await programs.SignaturesOfAsync(path) is not [{ IsOwn: true } signature])
+        {
+            throw ForeignFile();
+        }
+
+        string uuid = $"UUID={signature.Uuid}", raw = path;
+        DiskEncryption? luks = signature.IsEncrypted
+            ? new(name, BootTable.Crypttab.LineOf(1, uuid), layout.KeyFile, programs) : null;
+        luks?.RequirePossible(isNew: false);
+        if (_file is not null)
+        {
+            bool wasAttached = await programs.LoopsOfAsync(path) is not [];
+            raw = await _file.AttachAsync();
+            if (!wasAttached)
+            {
+                _undo.Push(["losetup", "--detach", raw]);
+            }
+        }
+
+        if (luks is null)
+        {
+            return new(signature, raw, null, _file is null ? uuid : path);
+        }
+
+        if (await luks.OpenAsync(raw))
+        {
+            _undo.Push(luks.CloseCommand);
+        }
+
+        // Under another label, a filesystem that is not recognised may just be damaged.
+        if (signature.Label == DiskSignature.UnfinishedLabel)
+        {
+            await luks.FinishAsync(raw, isNew);
+        }
+
+        return new(signature, raw, luks, luks.Device);
+    }
+
+    private async Task<string> MountAndGrowAsync(Layers layers, string name, long sizeBytes)
+    {
+        if (_file is not null)
+        {
+            _file.Allocate(sizeBytes);
+            _ = await programs.RunAsync("losetup", "--set-capacity", layers.Raw);
+        }
+
+        string directory = await MountDeviceAsync(layers.Device, layers.Source, name);
+        if (layout.SizeBytes is not null)
+        {
+            if (layers.Luks is { } luks)
+            {
+                await luks.GrowAsync();
+            }
+
+            _ = await programs.RunAsync("xfs_growfs", "-d", directory);
+        }
+
+        return directory;
+    }
+
     private async Task<string> MountDeviceAsync(string device, string source, string name)
     {
         string[] mounts = await programs.MountsOfAsync(device);
@@ -217,13 +289,23 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
             RequireUnused(directory, source);
             _ = Directory.CreateDirectory(directory);
             _ = await programs.RunAsync("mount", "-t", "xfs", device, directory);
+            _undo.Push(["umount", directory]);
         }
 
         return directory;
     }
 
-    private async Task MountAtBootAsync(string source, string directory, DiskEncryption? luks)
+    private async Task KeepMountedAsync(Layers layers, string directory)
     {
+        (DiskSignature signature, string raw, DiskEncryption? luks, string source) = layers;
+        if (ContainerLayer.IsPresent)
+        {
+            // The kernel delays this until the mount ends with the container.
+            _ = await programs.RunAsync("losetup", "--detach", raw);
+            return;
+        }
+
+        luks?.UnlockAtBoot(signature);
         if (BootTable.Fstab.LineOf(1, directory) is null)
         {
             // A host boots without the disk, and unmounts it only after the daemon has stopped.
@@ -248,5 +330,12 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
                 _ = await programs.RunAsync("systemctl", "start", luks.Unit);
             }
         }
+    }
+
+    /// <param name="Raw">The device, or the loop device of the file.</param>
+    /// <param name="Source">What names the filesystem in fstab.</param>
+    private sealed record Layers(DiskSignature Signature, string Raw, DiskEncryption? Luks, string Source)
+    {
+        public string Device => Luks?.Device ?? Raw;
     }
 }

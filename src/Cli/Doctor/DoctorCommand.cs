@@ -4,6 +4,7 @@ using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Disks;
@@ -81,6 +82,7 @@ internal static class DoctorCommand
             ? [HostReport.Witness] : parse.GetValue(s_need)!;
         bool isWitness = needed.Contains(HostReport.Witness, StringComparer.Ordinal);
         checks = [.. checks, .. isWitness ? [] : CheckReflinks(own, parse.GetValue(s_data))];
+        checks = [.. checks, .. CheckDiskFiles(own)];
         HostReport report = HostReport.Of(checks, CheckDisk(parse.GetValue(s_data), isWitness), isWitness);
         string[] missing = report.MissingOf(needed);
         if (output.IsJson)
@@ -129,6 +131,18 @@ internal static class DoctorCommand
             ?.AdviceFor(DiskRecord.Usual[0], new DriveInfo(data).AvailableFreeSpace, replicaBytes: 0);
         return advice is null ? [] : [Lack(data, $"once this host is a node: {advice}")];
     }
+
+    private static IEnumerable<CheckReport> CheckDiskFiles(NodeView? own) =>
+        (own?.Disks ?? []).Where(disk => disk.FileFault is not null)
+        .Select(disk => ReportOf(disk, disk.FileFault!));
+
+    private static CheckReport ReportOf(DiskView disk, DiskFileFault fault) => fault.IsDeleted
+        ? new($"disk {disk.Name}", CheckReport.Warning,
+            $"{fault.File} was deleted or replaced, so a reboot loses the disk's data",
+            $"qublk disk drain {disk.Name}")
+        : new($"disk {disk.Name}", CheckReport.Warning,
+            $"the loop device of {fault.File} takes discards, or has no direct I/O",
+            OperatorCommand.AddDisk(disk with { Path = fault.File }).Line);
 
     private static int AfterPowerCut(string directory, long last, Output output)
     {

@@ -7,6 +7,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Uring;
 
 namespace Ublk.Cli.Node;
 
@@ -150,8 +151,10 @@ internal sealed class JoinCommands
         foreach (DiskView disk in awaited)
         {
             output.Remark(
-                $"qublk: disk {disk.Name} has {Phrase.Count(disk.Replicas, "replica")}; mount it, then " +
-                $"run: {OperatorCommand.AddDisk(disk).Line}");
+                $"qublk: disk {disk.Name} has {Phrase.Count(disk.Replicas, "replica")}; if 'disk add' has " +
+                "formatted it, run: qublk disk add DEVICE_OR_FILE --mount-at " + ShellWord.Quote(disk.Path!));
+            output.Remark("qublk: if you have made its filesystem yourself, mount it, then run: " +
+                OperatorCommand.AddDisk(disk).Line);
             output.Remark("qublk: if it is lost, add a new disk under another name, then run: " +
                 $"qublk disk drain {disk.Name}");
         }

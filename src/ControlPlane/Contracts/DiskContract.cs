@@ -18,6 +18,14 @@ internal enum DiskState
     Missing,
 }
 
+/// <summary>What is wrong with the file that holds a disk. The disk still works.</summary>
+/// <param name="File">The path of that file.</param>
+/// <param name="IsDeleted">
+/// True if it was deleted or replaced, so that the disk ends with its mount. Otherwise its loop device takes
+/// discards, or has no direct I/O.
+/// </param>
+internal sealed record DiskFileFault(string File, bool IsDeleted);
+
 /// <summary>A filesystem on which a node stores replicas.</summary>
 internal sealed record DiskView
 {
@@ -44,6 +52,9 @@ internal sealed record DiskView
 
     /// <summary>What is wrong with it; null if nothing is known to be.</summary>
     public string? Problem { get; init; }
+
+    /// <summary>Absent unless it lies in a file, and something is wrong with that.</summary>
+    public DiskFileFault? FileFault { get; init; }
 
     /// <summary>Its free bytes; 0 if they are unknown.</summary>
     public long FreeBytes { get; init; }

@@ -69,12 +69,21 @@ internal static class ClusterCauses
 
     private static IEnumerable<Finding> DiskUnwritable(VolumeSituation s) =>
         WithReplicas(s).Where(at => at.Disk is { Problem: not null, AwaitsAdoption: null })
-        .Select(at => Findings.Of(
+        .Select(at => OfDeletedFile(s, at.Disk, at.Replica) ?? Findings.Of(
             FindingCode.DiskUnwritable, Severity.Warning,
             $"{at.Disk.Title()}, which has replica {at.Replica.Id} of volume {s.Volume}, " +
             $"takes no new files{Phrase.InParentheses(at.Disk.Problem)}. It gets no new " +
             "replicas until it does. Check that disk, and how it is mounted.",
             OperatorCommand.ShowNode(at.Disk.Node)));
+
+    private static Finding? OfDeletedFile(VolumeSituation s, DiskView disk, ReplicaStanding replica) =>
+        disk.FileFault is not { IsDeleted: true } deleted ? null : Findings.Of(
+            FindingCode.DiskUnwritable, Severity.Critical,
+            $"{disk.Title()}, which has replica {replica.Id} of volume {s.Volume}, lies in the file " +
+            $"{Phrase.OneLine(deleted.File)}, which was deleted or replaced. Its data lasts only until it " +
+            "is unmounted, as by a reboot. Drain it now; if no other disk can take its replicas, first add " +
+            "one under another name.",
+            new Advice($"qublk disk drain {disk.Name} --node {disk.Node}"));
 
     private static IEnumerable<Finding> DiskNearlyFull(VolumeSituation s) =>
         WithReplicas(s).Where(at => IsNearlyFull(at.Disk)).Select(at => Findings.Of(

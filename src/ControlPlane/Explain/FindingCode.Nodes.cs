@@ -11,10 +11,14 @@ internal static partial class FindingCode
     /// <remarks>Move the clone's data directory away before its daemon starts again.</remarks>
     public const string NodeDuplicated = "node-duplicated";
 
-    /// <summary>A replica's disk takes no new files: it is full, read-only, failing or not mounted.</summary>
+    /// <summary>
+    /// A replica's disk takes no new files: it is full, read-only, failing or not mounted, or the file that
+    /// holds it was deleted.
+    /// </summary>
     /// <remarks>
     /// Repair or remount it; <c>qublk disk list</c> shows the error. After the time of the setting
-    /// <c>rebuild</c>, the cluster rebuilds the replicas that do not work on another disk.
+    /// <c>rebuild</c>, the cluster rebuilds the replicas that do not work on another disk. If its file was
+    /// deleted, run <c>qublk disk drain DISK</c> on its node before a reboot or a restart of its pod.
     /// </remarks>
     public const string DiskUnwritable = "node-disk-unwritable";
 

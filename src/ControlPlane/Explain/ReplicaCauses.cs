@@ -48,9 +48,10 @@ internal static class ReplicaCauses
     private static Finding? NotAdopted(VolumeSituation s, ReplicaStanding replica) =>
         !replica.AwaitsAdoption ? null : Bad(FindingCode.ReplicaFileMissing, replica,
             $"{Of(s, replica)} is on disk {replica.Disk!.Name}, which has not been added since that node " +
-            $"was replaced; {ReplicaRemedy.Meanwhile(s, replica)}. Mount the disk and add it; the replica " +
-            "then resyncs what it has missed. If the disk is lost, replace it as docs/operate/disks.md " +
-            "describes.", OperatorCommand.AddDisk(replica.Disk));
+            $"was replaced; {ReplicaRemedy.Meanwhile(s, replica)}. Mount the disk and add it; or, if " +
+            "'disk add' has formatted it, give that command its device or file instead. The replica then " +
+            "resyncs what it has missed. If the disk is lost, replace it as docs/operate/disks.md describes.",
+            OperatorCommand.AddDisk(replica.Disk));
 
     private static Finding? NodeSilent(VolumeSituation s, ReplicaStanding replica)
     {

@@ -1,3 +1,4 @@
+using Ublk.ControlPlane.Contracts;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Disks;
@@ -19,9 +20,15 @@ internal sealed record DiskSurvey(
 
     public long TotalBytes { get; private init; }
 
+    /// <summary>Null unless the disk lies in a file, and something is wrong with that.</summary>
+    public DiskFileFault? FileFault { get; private init; }
+
     /// <summary>Blocks.</summary>
     public static DiskSurvey Read(string folder) =>
-        Of(Directory.GetFileSystemEntries(folder)).WithRoomOf(folder);
+        Of(Directory.GetFileSystemEntries(folder)).WithRoomOf(folder) with
+        {
+            FileFault = BackingFile.FaultOf(folder),
+        };
 
     /// <summary>The space that a file takes; 0 if it is missing. Blocks.</summary>
     public static long AllocatedBytesOf(string path) =>

@@ -137,13 +137,19 @@ internal sealed partial class NodeReplicas
         long promisedBytes = _room.Read(state, disk, survey).PromisedBytes;
         DiskRecord? record = (state.Node(_directory.Identity!.Node)?.Disks ?? DiskRecord.Usual)
             .FirstOrDefault(one => one.Name == disk.Name);
+
+        // The data directory's device is the host's business. A problem keeps new replicas away.
+        DiskFileFault? fault = record?.Path is null ? null : survey.FileFault;
+        string? deletion = fault is not { IsDeleted: true } ? null
+            : $"its file {fault.File} was deleted or replaced, so a reboot loses its data; drain it now";
         return new DiskView
         {
             Node = _directory.Identity!.Name,
             Name = disk.Name,
             Path = Path.GetDirectoryName(disk.Folder),
             State = health.State,
-            Problem = health.Problem,
+            Problem = health.Problem ?? deletion,
+            FileFault = fault,
             FreeBytes = survey.FreeBytes,
             TotalBytes = survey.TotalBytes,
             KeptFreeBytes = disk.KeptFreeOf(survey.TotalBytes) is > 0 and var kept ? kept : null,

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text.Json;
+using System.Text.RegularExpressions;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Ublk.Tests.Cluster.Standbys;
@@ -78,6 +79,73 @@ public sealed class DiskFileTests
         Assert.False(Path.Exists(host.Fstab) || Path.Exists(host.Mount));
     });
 
+    [Fact]
+    public Task TheOfferedSizeLeavesRoomForTheReplicasThatAreStillToMove() => OnExt4Async(async host =>
+    {
+        TestNode alpha = host.Node;
+        await alpha.ServeAsync("db");
+        byte[] bytes = await alpha.FillAsync("db", 2, seed: 1);
+        await alpha.DoAsync("snapshot", "create", "db", "--name", "old");
+        await host.Disk.LeaveAsync((4096L + 16) << 20);
+        Outcome refusal = (await host.AddAsync("--size", "200G", "--replaces", "host")).Refused(6);
+        string offered = Regex.Match(refusal.Error, "(?<=at most --size )[0-9]+G").Value;
+
+        await host.ChangesAsync("--size", offered);
+        await alpha.FillAsync("db", 32, seed: 2);
+        await host.ChangesAsync("--size", offered, "--replaces", "host");
+        await host.ChangesAsync("--size", "3G");
+        AdminRequests.AreSame(bytes, (await alpha.BytesAsync("db@old"))[..bytes.Length]);
+    }, mebibytes: 9000);
+
+    [Fact]
+    public async Task AnotherNodesDiskIsNeitherWrittenNorKeptMounted()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2);
+        await cluster.GuardAsync(async () =>
+        {
+            await using var owner = new Host(cluster.Beta);
+            await owner.Disk.MountExt4Async(3072);
+            await owner.ChangesAsync("--size", "512M", "--replaces", "data");
+            await cluster.Beta.CreateAsync("db", "--node", "beta");
+            await owner.ReleaseAsync();
+            File.Delete(owner.Fstab);
+            await Qublk.ToolAsync("cp", "--sparse=always", owner.Image, $"{owner.Mount}.before");
+
+            Host other = owner with { Node = cluster.Alpha };
+            (await other.AddAsync("--size", "600M")).Refused(6, "nothing was changed");
+            Assert.False(File.Exists(other.Fstab));
+            await Wait.UntilAsync(async () => await other.LoopAsync("NAME") == "", () => "it stays attached");
+            Assert.Null(ImageFile.DifferenceOf(owner.Image, $"{owner.Mount}.before"));
+
+            // Only the daemon refuses another name, so the disk is mounted first.
+            await cluster.Beta.StartAsync();
+            string[] options = ["--mount-at", $"{owner.Mount}2", "--name", "x"];
+            (await owner.RunAsync([.. Qublk.Command, "disk", "add", owner.Image, .. options]))
+                .Refused(6, "belongs to disk pool");
+            Assert.False(File.Exists(owner.Fstab));
+            await Wait.UntilAsync(async () => await owner.LoopAsync("NAME") == "", () => "it stays attached");
+            Assert.True(await owner.ChangesAsync());
+        });
+    }
+
+    [Fact]
+    public Task ADeviceWithDataBehindAnEmptyStartIsNotFormatted() => OnExt4Async(async host =>
+    {
+        await Qublk.ToolAsync("truncate", "--size", "512M", host.Image);
+        await Qublk.ToolAsync("mkfs.ext4", "-q", "-E", $"offset={100 << 20}", host.Image, "64M");
+        await Qublk.ToolAsync("cp", "--sparse=always", host.Image, $"{host.Mount}.before");
+        string device = (await host.RunAsync("losetup", "--find", "--show", host.Image)).Done().Output.Trim();
+        string[] add = [.. Qublk.Command, "disk", "add", device, "--mount-at", host.Mount];
+        (await host.RunAsync(add)).Refused(6, "data of an unknown kind");
+
+        string above = (await host.RunAsync("losetup", "--find", "--show", "--offset", "100M", device))
+            .Done().Output.Trim();
+        Outcome inUse = await host.RunAsync(add);
+        await Qublk.ToolAsync("losetup", "--detach", above);
+        inUse.Refused(6, $"is in use by {above}");
+        Assert.Null(ImageFile.DifferenceOf(host.Image, $"{host.Mount}.before"));
+    });
+
     [Theory]
     [InlineData("4096")]
     [InlineData("512")]
@@ -110,12 +178,16 @@ public sealed class DiskFileTests
             Assert.InRange(written, 1 << 20, 10 << 20);
         });
 
-    private static async Task OnExt4Async(Func<Host, Task> test)
+    // The host is released before a failure disposes of its node.
+    private static async Task OnExt4Async(Func<Host, Task> test, int mebibytes = 3072)
     {
         await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
-        await using var host = new Host(cluster.Alpha);
-        await host.MoveToExt4Async(3072);
-        await cluster.GuardAsync(() => test(host));
+        await cluster.GuardAsync(async () =>
+        {
+            await using var host = new Host(cluster.Alpha);
+            await host.MoveToExt4Async(mebibytes);
+            await test(host);
+        });
     }
 
     private sealed record Host(TestNode Node) : IAsyncDisposable
@@ -166,7 +238,11 @@ public sealed class DiskFileTests
 
         public async Task ReleaseAsync()
         {
-            await Node.KillAsync();
+            if (Node.IsRunning)
+            {
+                await Node.KillAsync();
+            }
+
             if (await LoopAsync("NAME") is { Length: > 0 } loop)
             {
                 await RunAsync("umount", "--lazy", loop);
