@@ -381,6 +381,7 @@ internal static class AdminTables
 
     private static string? Filling(VolumeView volume) => volume switch
     {
+        { IsPaused: true } => PauseRules.StateOf(volume.Name),
         { Restore: { Problem: null } restore } =>
             $"getting the contents of snapshot {restore.Snapshot}{Written(volume)}",
         { Restore: { } restore } =>

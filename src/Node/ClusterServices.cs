@@ -32,6 +32,7 @@ internal sealed class ClusterServices
         replicas.Map(routes);
         new DiskService(cluster, Operations.Jobs, replicas, host.Context.Events).Map(routes);
         new CancelService(cluster, Operations.Jobs).Map(routes);
+        new PauseService(cluster, Operations.Jobs).Map(routes);
         new RollbackService(Operations, _snapshots, time).Map(routes);
         new ScheduleService(cluster, time).Map(routes);
         new FillService(Operations, time).Map(routes);

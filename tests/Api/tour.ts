@@ -283,6 +283,9 @@ async function loseDelta() {
   const { volume } = await ok(() =>
     api.POST("/v1/volumes/{name}/accept-loss", { ...pair, body: { keep: [alpha.name], off: [delta.name] } }));
   assert.equal(volume.writeQuorum, 1);
+  const resolved = await ok(() =>
+    api.POST("/v1/volumes/{name}/resolve", { ...pair, body: { resumes: false } }));
+  assert.deepEqual(resolved.volumes, []);
   await ok(() => api.POST("/v1/nodes/{name}/remove", of(delta.name)));
 }
 

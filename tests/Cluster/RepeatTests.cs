@@ -162,6 +162,7 @@ public sealed class RepeatTests
         (await alpha.TypeAsync("volume set pair --failover auto --wait --timeout 1s"))
             .Refused(TimedOut, "on node delta is not in sync yet");
         await RepeatAsync(alpha, null, "volume accept-loss pair --keep alpha --is-off delta --yes");
+        await RepeatAsync(alpha, null, "volume resolve pair --keep --yes", isNeeded: false);
         await TestCluster.UntilVolumeAsync(
             alpha, "pair", volume => TestCluster.HoldersOf(volume) is ["alpha"], "has one replica");
         await RepeatAsync(alpha, cluster.Beta, "node remove delta --yes --if-exists");

@@ -25,6 +25,11 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
     /// <summary>Refuses a volume that lacks its contents.</summary>
     public static void RequireFilled(VolumeView volume)
     {
+        if (volume.IsPaused == true)
+        {
+            throw new CommandException(ExitCode.Busy, PauseRules.Paused(volume.Name));
+        }
+
         if (volume.Filling is { } from)
         {
             throw new CommandException(ExitCode.Busy,
@@ -44,7 +49,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         }).ToRequest());
         using Socket claim = await ClaimAsync();
         VolumeView? found = await session.NewestAsync(Name);
-        if (found is not null && found.Filling != source.Name)
+        if (found is not null && (found.Filling != source.Name || found.IsPaused == true))
         {
             return (Existing(found), false);
         }
@@ -171,10 +176,30 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
     private VolumeView Existing(VolumeView found)
     {
         RequireFilled(found);
-        if (!session.Value(Idempotency.IfNotExists) || found.Standing != VolumeStanding.Ready)
+        if (found.Standing != VolumeStanding.Ready)
         {
             throw new CommandException(ExitCode.Busy,
-                $"volume {Name} exists already, and only a new volume can be filled", "choose another name");
+                $"volume {Name} exists already, and is still {ValueWords.Of(found.Standing)}",
+                $"see 'qublk volume explain {Name}'");
+        }
+
+        // An empty volume of that name, as 'apply' makes in a new cluster, must not pass for a restored one.
+        string replace = "to replace it, detach it, delete it with " +
+            $"'qublk volume delete {Name}', and repeat this command; to keep it, choose another name";
+        if (found.Origin != source.Name)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"volume {Name} exists already, but " + (found.Origin is { } origin
+                    ? $"was made from {origin}, not from {source.Name}"
+                    : $"nothing shows that it was made from {source.Name}, and it may be empty"),
+                replace);
+        }
+
+        if (!session.Value(Idempotency.IfNotExists))
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"volume {Name} exists already, and was made from {source.Name}",
+                $"to accept it as it is now, add {Idempotency.IfNotExists.Name}; {replace}");
         }
 
         Idempotency.RequireSame(

@@ -14,6 +14,12 @@ internal sealed record MetadataReport
     public required uint Node { get; init; }
     public required string Address { get; init; }
     public required ulong Revision { get; init; }
+    /// <summary>A newer revision that the node has seen, but its log lacks; null for none.</summary>
+    public ulong? SeenRevision { get; init; }
+    /// <summary>The volumes that were created, changed or deleted up to that revision.</summary>
+    public IReadOnlyList<string>? NewerVolumes { get; init; }
+    /// <summary>The volumes that a recovery pauses; null for none.</summary>
+    public IReadOnlyList<string>? Paused { get; init; }
     public required int Nodes { get; init; }
     public required int Volumes { get; init; }
     /// <summary>Addresses of the voters that it knows.</summary>
@@ -129,6 +135,10 @@ internal static class MetadataCommands
         Node = identity.Node,
         Address = identity.Address,
         Revision = found.State.Revision,
+        SeenRevision = found.Seen?.Revision,
+        NewerVolumes = found.Seen is { } seen ? NewerVolumes(found.State, seen) : null,
+        Paused = found.State.Volumes.Where(PauseRules.MayBeOverwritten).Select(one => one.Name).ToArray()
+            is [_, ..] paused ? paused : null,
         Nodes = found.State.Nodes.Count(node => node.Standing != NodeStanding.Removed),
         Volumes = found.State.Volumes.Count,
         Voters = found.Voters,
@@ -136,6 +146,18 @@ internal static class MetadataCommands
         LastIndex = found.Log?.LastIndex,
         CommittedIndex = found.Log?.CommittedIndex,
     };
+
+    private static string[] NewerVolumes(ClusterState kept, ClusterState seen) =>
+    [
+        .. seen.Volumes.Concat(kept.Volumes)
+            .Where(one => kept.VolumeWithId(one.Id)?.Version != seen.VolumeWithId(one.Id)?.Version)
+            .Select(one => one.Name).Distinct(StringComparer.Ordinal),
+    ];
+
+    private static string? Forgotten(MetadataReport report) => report.SeenRevision is not { } seen ? null
+        : $"This node has seen revision {seen}, but its log ends at revision {report.Revision}. A recovery " +
+            "here loses the changes between them" + (report.NewerVolumes is [_, ..] volumes
+                ? $", which concern the volumes {Phrase.And(volumes)}." : ".");
 
     private static void Print(MetadataReport report)
     {
@@ -150,6 +172,17 @@ internal static class MetadataCommands
         if (report.LastIndex is { } last)
         {
             Row("last index", $"{last}, of which {report.CommittedIndex} are known to be committed");
+        }
+
+        if (Forgotten(report) is { } forgotten)
+        {
+            Row("warning", $"{forgotten} Prefer a voter with a longer log.");
+        }
+
+        if (report is { LastIndex: not null, Paused: { } paused })
+        {
+            Row("would pause", $"{Phrase.And(paused)}; then all nodes need release " +
+                $"{CommandLevels.ReleaseOf(ClusterRules.PauseLevel)} or later");
         }
     }
 
@@ -193,9 +226,19 @@ internal static class MetadataCommands
         {
             output.Say(
                 $"Start this node first. A former voter ({Text(others)}) gives up its role automatically " +
-                "if it can reach this node when it starts; otherwise remove its DATA/metadata/raft before " +
-                "starting it. Remove permanently lost nodes from the cluster. Once the cluster has three " +
-                "nodes, it gets three voters again.");
+                "if it can reach this node when it starts; otherwise move its DATA/metadata/raft " +
+                "elsewhere before starting it. Leave this node's log where it is. Remove permanently lost " +
+                "nodes from the cluster. Once the cluster has three nodes, it gets three voters again.");
+        }
+
+        if (Forgotten(before) is { } forgotten)
+        {
+            output.Say(forgotten);
+        }
+
+        foreach (string volume in before.Paused ?? [])
+        {
+            output.Say($"Volume {volume} is {PauseRules.StateOf(volume)}.");
         }
 
         output.Say(

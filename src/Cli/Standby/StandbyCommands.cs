@@ -2,6 +2,7 @@ using System.CommandLine;
 using Ublk.Cli.Help;
 using Ublk.Cli.Snapshot;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 
@@ -75,6 +76,14 @@ internal sealed class StandbyCommands(CompletionNames names)
     private static async Task<StandbyView> RequiredAsync(AdminSession session, params string[] volumes) =>
         await FindAsync(session, volumes) ?? throw StandbyApi.NotFound(string.Join(',', volumes));
 
+    private static void RequireUnpaused(StandbyView standby)
+    {
+        if (standby.IsPaused == true)
+        {
+            throw new CommandException(ExitCode.Busy, PauseRules.Paused(standby.Volumes[0]));
+        }
+    }
+
     private static Command Create()
     {
         var volumes = new Argument<string>("VOLUME[,VOLUME...]")
@@ -116,6 +125,11 @@ internal sealed class StandbyCommands(CompletionNames names)
         StandbyView? known = session.Value(Idempotency.IfNotExists) ? await FindAsync(session, name) : null;
         if (known is not null)
         {
+            RequireUnpaused(known);
+            string cluster = AccessFile.Parse(request.Access!, "the standby's access").Cluster;
+            Idempotency.RequireSame(
+                $"standby {name}", Difference.Among(("the source cluster", known.SourceCluster, cluster)),
+                "give the new standby another name, and add --source");
             Idempotency.RequireSame(
                 $"standby {name}",
                 StandbyOptions.DifferencesOf(request, known).Concat(StandbyOptions.FixedDifferencesOf(
@@ -257,6 +271,7 @@ internal sealed class StandbyCommands(CompletionNames names)
     private static async Task<int> PromoteAsync(
         AdminSession session, StandbyView standby, string name, bool isForced)
     {
+        RequireUnpaused(standby);
         if (isForced && (standby.Point ?? standby.Fallback) is not null)
         {
             string effect = standby.Fallback is null ? "what its source has written since will be missing"

@@ -54,6 +54,7 @@ internal static class StandbyTables
 
     private static string StateOf(StandbyView standby) => standby switch
     {
+        { IsPaused: true } => "paused",
         { IsSwitching: true } => "switching",
         { Problem: not null } => "failing",
         { Point: null } => "first copy",

@@ -17,7 +17,8 @@ internal sealed class VolumeCommands(CompletionNames names)
         new("Basic", ["create", "list", "show", "explain", "delete"]),
         new("Attachment", ["attach", "detach", "move", "share", "unshare"]),
         new("Configuration", ["resize", "set", "rename", "label", "protect", "unprotect"]),
-        new("Replica", ["scrub", "add-replica", "remove-replica", "replace-replica", "accept-loss"]),
+        new("Replica", ["scrub", "add-replica", "remove-replica", "replace-replica"]),
+        new("Recovery", ["accept-loss", "resolve"]),
     ];
 
     private static readonly HelpGroup[] s_createGroups =
@@ -53,7 +54,7 @@ internal sealed class VolumeCommands(CompletionNames names)
         {
             Create(), List(), Show(), Explain(), Delete(),
             attach.Attach(), attach.Detach(), attach.Move(), sharing.Share(), sharing.Unshare(), Resize(),
-            Set(), Rename(), labels.Label(),
+            Set(), Rename(), labels.Label(), ResolveCommand.Build(names),
             Protect("protect", "Protect a volume from deletion", isProtected: true),
             Protect("unprotect", "Allow the deletion of a volume again", isProtected: false),
         };

@@ -55,6 +55,8 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(UpgradeView))]
 [JsonSerializable(typeof(LossRequest))]
 [JsonSerializable(typeof(LossView))]
+[JsonSerializable(typeof(ResolutionRequest))]
+[JsonSerializable(typeof(ResolutionView))]
 [JsonSerializable(typeof(ClusterChange))]
 [JsonSerializable(typeof(TokenView))]
 [JsonSerializable(typeof(NodeView))]

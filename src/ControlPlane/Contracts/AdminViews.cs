@@ -201,7 +201,13 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>The source from which it is being filled; null once it can be used.</summary>
     public string? Filling { get; init; }
 
-    /// <summary>How much of that its writer has written; null if that is unknown.</summary>
+    /// <summary>The source that it was created from; null if it began empty, or that is unknown.</summary>
+    public string? Origin { get; init; }
+
+    /// <summary>True if it waits for an operator after a recovery of the metadata; else absent.</summary>
+    public bool? IsPaused { get; init; }
+
+    /// <summary>How much of its source its writer has written; null if that is unknown.</summary>
     public long? FilledBytes { get; init; }
 
     /// <summary>Its unfinished rollback, or the job that clones it; null for none.</summary>

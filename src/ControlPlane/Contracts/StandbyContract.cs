@@ -111,6 +111,9 @@ internal sealed record StandbyView
     /// <summary>True while a planned switch is under way; otherwise absent.</summary>
     public bool? IsSwitching { get; init; }
 
+    /// <summary>True if it waits for an operator after a recovery of the metadata; else absent.</summary>
+    public bool? IsPaused { get; init; }
+
     /// <summary>
     /// Until its first point, the snapshots with what its volumes held before, to which a forced promotion
     /// returns; absent for none.
@@ -141,6 +144,7 @@ internal sealed record StandbyView
             Diverged = volumes.Select(one => one.Readable(standby.Diverged, state)).Max(one => one?.Name),
             Fallback = standby.WholeStateIn(state) is { IsFallback: true } own ? own.Name : null,
             IsSwitching = standby.IsSwitching ? true : null, Problem = standby.Failure(),
+            IsPaused = standby.IsPausedIn(state) ? true : null,
         };
     }
 }

@@ -121,4 +121,9 @@ internal static class VolumeApi
     /// <value>The volume</value>
     public static Endpoint<LossRequest, LossView> AcceptLoss { get; } =
         new($"POST /v1/volumes/{VolumeName}/accept-loss", RequestRules.Checked);
+
+    /// <summary>End the pause of a volume and its group after a recovery of the metadata</summary>
+    /// <value>The volumes that were paused</value>
+    public static Endpoint<ResolutionRequest, ResolutionView> ResolveVolume { get; } =
+        new($"POST /v1/volumes/{VolumeName}/resolve");
 }

@@ -33,7 +33,8 @@ internal static class AttachmentCauses
 
     private static IEnumerable<Finding> Filling(VolumeSituation s)
     {
-        if (s.Facts.Record is { Standing: VolumeStanding.Ready, Restore: null, Filling: { } source })
+        if (s.Facts.Record is
+            { Standing: VolumeStanding.Ready, IsPaused: false, Restore: null, Filling: { } source })
         {
             yield return Findings.Of(FindingCode.Filling, Severity.Warning,
                 $"volume {s.Volume} is not yet filled from {Phrase.OneLine(source)}, and cannot be used " +

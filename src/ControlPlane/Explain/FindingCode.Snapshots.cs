@@ -3,6 +3,16 @@ namespace Ublk.ControlPlane.Explain;
 /// <content>The findings about snapshots, rollbacks and clones.</content>
 internal static partial class FindingCode
 {
+    /// <summary>
+    /// After a recovery of the metadata, a standby or an unfinished rollback, clone or import may have newer
+    /// data than the cluster knows.
+    /// </summary>
+    /// <remarks>
+    /// Keep its contents with <c>qublk volume resolve VOLUME --keep</c>, or let the cluster overwrite them
+    /// with <c>qublk volume resolve VOLUME --resume</c>.
+    /// </remarks>
+    public const string Paused = "paused";
+
     /// <summary>The volume is being rolled back, or copied from a snapshot.</summary>
     /// <remarks>Wait. <c>qublk status</c> shows the job, and what it waits for.</remarks>
     public const string Restoring = "restoring";

@@ -48,8 +48,7 @@ internal static class OperatorCommand
 
     public static Advice ListSnapshots(string volume) => new($"qublk snapshot list {volume}");
 
-    public static Advice RollBack(string volume, string snapshot) =>
-        new($"qublk snapshot rollback {volume}@{snapshot}");
+    public static Advice RollBack(string snapshots) => new($"qublk snapshot rollback {snapshots}");
 
     public static Advice Delete(string volume) => new($"qublk volume delete {volume}");
 

@@ -4,15 +4,38 @@ using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Explain;
 
-/// <summary>Unfinished rollbacks and clones, and snapshots with too few copies.</summary>
+/// <summary>Paused volumes, unfinished restores, and snapshots with too few copies.</summary>
 internal static class SnapshotCauses
 {
     /// <summary>The causes, most severe first.</summary>
-    public static IReadOnlyList<Cause> All { get; } = [Restore, Damaged, Lost, AtRisk, SpaceUsedUp];
+    public static IReadOnlyList<Cause> All { get; } = [Paused, Restore, Damaged, Lost, AtRisk, SpaceUsedUp];
+
+    // Only a person can choose between the two commands, so the finding has neither as its own.
+    private static IEnumerable<Finding> Paused(VolumeSituation s)
+    {
+        if (s.Facts.Record is not { Standing: VolumeStanding.Ready, IsPaused: true } volume)
+        {
+            yield break;
+        }
+
+        string work = volume switch
+        {
+            { Restore: { } restore } => $"getting the contents of snapshot {restore.Title}",
+            { Filling: { } source } => $"being filled from {Phrase.OneLine(source)}",
+            _ => "a standby",
+        };
+        yield return Findings.Of(FindingCode.Paused, Severity.Critical,
+            $"volume {s.Volume} is paused: by the recovered metadata it is {work}, but that may have " +
+            $"ended, and it may have been written since. 'qublk volume resolve {s.Volume} --keep' makes it " +
+            "an ordinary volume as it is; check its contents then, because they may be partly written. If " +
+            $"it has not been used since, 'qublk volume resolve {s.Volume} --resume' lets that work go on, " +
+            "which overwrites it.", null);
+    }
 
     private static IEnumerable<Finding> Restore(VolumeSituation s)
     {
-        if (s.Facts.Record is not { Standing: VolumeStanding.Ready, Restore: { } restore } volume)
+        if (s.Facts.Record is not
+            { Standing: VolumeStanding.Ready, IsPaused: false, Restore: { } restore } volume)
         {
             yield break;
         }
@@ -40,13 +63,18 @@ internal static class SnapshotCauses
             return ("Delete it.", OperatorCommand.Show(s.Volume));
         }
 
+        RestoreGroup? group = s.Facts.RestoreGroup;
+        string others = group?.Finished is [_, ..] finished
+            ? $"The same rollback has finished for {Phrase.And(finished)}. " : "";
         if (restore.Undo is { } undo)
         {
-            return ($"Snapshot {s.Volume}@{undo} has its former contents.",
-                OperatorCommand.RollBack(s.Volume, undo));
+            string words = group?.UndoWords ?? $"{s.Volume}@{undo}";
+            return ($"{others}Snapshot {words} has the former contents.", OperatorCommand.RollBack(words));
         }
 
-        return ("Roll it back to another snapshot.", OperatorCommand.ListSnapshots(s.Volume));
+        string whom = group?.Volumes.Count() > 1
+            ? $"{Phrase.And(group.Volumes.Select(one => one.Name))} back together" : "it back";
+        return ($"{others}Roll {whom} to another snapshot.", OperatorCommand.ListSnapshots(s.Volume));
     }
 
     private static IEnumerable<Finding> Damaged(VolumeSituation s)

@@ -12,7 +12,7 @@ internal static class StandbyCauses
 
     private static IEnumerable<Finding> Age(VolumeSituation s)
     {
-        if (s.Facts.View.Standby is not { } standby)
+        if (s.Facts.View.Standby is not { IsPaused: not true } standby)
         {
             yield break;
         }

@@ -72,6 +72,9 @@ internal sealed record VolumeFacts
     /// <summary>The record once for each named backup schedule, with that schedule and its history.</summary>
     public IReadOnlyList<VolumeRecord> NamedBackups { get; init; } = [];
 
+    /// <summary>The volumes that share its unfinished restore; null if it has none.</summary>
+    public RestoreGroup? RestoreGroup { get; init; }
+
     /// <summary>
     /// Whether the metadata is available: this node's copy is current and changes are possible.
     /// </summary>

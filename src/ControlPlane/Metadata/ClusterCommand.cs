@@ -67,6 +67,8 @@ namespace Ublk.ControlPlane.Metadata;
 [JsonDerivedType(typeof(PromoteStandby), "promote-standby")]
 [JsonDerivedType(typeof(AbandonStandby), "abandon-standby")]
 [JsonDerivedType(typeof(DemoteVolumes), "demote-volumes")]
+[JsonDerivedType(typeof(PauseVolumes), "pause-volumes")]
+[JsonDerivedType(typeof(ResolveVolumes), "resolve-volumes")]
 internal abstract record ClusterCommand
 {
     /// <summary>

@@ -31,6 +31,12 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Refused, ClusterRules.NotReady(volume));
         }
 
+        // Every round, restore and import needs a writer, and every writer gets its epochs here.
+        if (RefusalIfPaused(volume) is { } paused)
+        {
+            return paused;
+        }
+
         if (NvmeRules.ProblemOf(volume, attach) is { } problem)
         {
             return Change.Not(CommandStatus.Refused, problem);

@@ -102,7 +102,7 @@ internal static partial class ClusterMachine
             return Change.Nothing;
         }
 
-        if (volume.Filling is not null)
+        if (volume.Filling is not null || volume.IsPaused)
         {
             return Change.Not(CommandStatus.Refused, volume.Incompleteness!);
         }

@@ -65,6 +65,11 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Invalid, problem);
         }
 
+        if (change.Switches && RefusalIfPaused(standby.VolumesIn(state)[0]) is { } paused)
+        {
+            return paused;
+        }
+
         if (change.Switches && standby.Point is null)
         {
             return NoPoint(state, standby);
@@ -102,6 +107,11 @@ internal static partial class ClusterMachine
         if (Find(state, promote.Standby, promote.Version, out StandbyRecord standby) is { } refusal)
         {
             return refusal;
+        }
+
+        if (RefusalIfPaused(standby.VolumesIn(state)[0]) is { } paused)
+        {
+            return paused;
         }
 
         IReadOnlyList<RestoreRecord> rollbacks = promote.Rollbacks ?? [];

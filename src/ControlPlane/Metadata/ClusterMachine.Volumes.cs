@@ -64,6 +64,7 @@ internal static partial class ClusterMachine
         Degrade = create.Degrade,
         Filling = create.Filling,
         Restore = create.Restore,
+        Origin = create.Original is { } original ? $"snapshot {original.Title}" : create.Filling,
 
         // A clone's replicas claim an epoch.
         Epoch = create.Original is null ? 0ul : ClusterRules.EpochsAtOnce,
@@ -90,7 +91,7 @@ internal static partial class ClusterMachine
 
         VolumeStanding standing = change.Standing ?? volume.Standing;
         if (standing == VolumeStanding.Deleting && volume.Policies.IsProtected &&
-            volume is { Standing: VolumeStanding.Ready, Filling: null })
+            volume is { Standing: VolumeStanding.Ready, Filling: null } or { IsPaused: true })
         {
             return Change.Not(CommandStatus.Refused, PolicyRules.Protected(volume.Name), Reasons.Protected);
         }

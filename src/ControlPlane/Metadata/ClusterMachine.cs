@@ -69,6 +69,8 @@ internal static partial class ClusterMachine
                 ReportDamage report => Apply(state, report),
                 SetSchedule set => Apply(state, set),
                 MoveBackups move => Apply(state, move),
+                PauseVolumes pause => Apply(state, pause),
+                ResolveVolumes resolve => Apply(state, resolve),
                 _ => ApplyToStandby(state, command),
             };
         ClusterState after = change.State is not { } changed ? state : changed with

@@ -10,7 +10,11 @@ namespace Ublk.ControlPlane.Metadata;
 /// <param name="Voters">Addresses of the voters that it knew.</param>
 /// <param name="Log">The extent of its log; null if it has none.</param>
 internal sealed record MetadataFound(
-    ClusterState State, IReadOnlyList<string> Voters, RaftRecovery.Extent? Log);
+    ClusterState State, IReadOnlyList<string> Voters, RaftRecovery.Extent? Log)
+{
+    /// <summary>A newer state than the log's, of which another voter has told it; null for none.</summary>
+    public ClusterState? Seen { get; init; }
+}
 
 /// <summary>
 /// Recovers from the permanent loss of most voters, on a stopped survivor. It becomes the only voter and
@@ -40,7 +44,26 @@ internal static class ClusterRecovery
         var machine = new ClusterLog(new NewestState(ClusterState.Empty));
         RaftRecovery.Extent extent = await RaftRecovery.LookAsync(files.LogPath, machine, cancellationToken);
         string[] voters = [.. extent.Voters.Select(NodePorts.OfLog).Order(StringComparer.Ordinal)];
-        return new MetadataFound(machine.State, voters, extent);
+        return new MetadataFound(machine.State, voters, extent)
+        {
+            Seen = SeenIn(files) is { } seen && seen.Revision > machine.State.Revision ? seen : null,
+        };
+    }
+
+    /// <summary>
+    /// The commands that stop all work. It may have ended in the lost commands, and would then act on a state
+    /// that is long gone.
+    /// </summary>
+    public static IEnumerable<ClusterCommand> StopsOf(ClusterState state)
+    {
+        const string Result = "it was stopped, because the metadata was recovered; check the volumes with " +
+            "'qublk status', and repeat its command if it is still needed";
+        IEnumerable<ClusterCommand> ends = state.Jobs.SelectMany(job => job.Steps.Select(
+            (_, at) => new EndJobStep(job.Id, job.Ended + at, Result, (int)ExitCode.Failure)));
+
+        // Without such volumes, the cluster's level stays as it is.
+        string[] volumes = [.. state.Volumes.Where(PauseRules.MayBeOverwritten).Select(volume => volume.Id)];
+        return volumes is [] ? ends : ends.Append(new PauseVolumes(volumes));
     }
 
     /// <summary>
@@ -73,7 +96,10 @@ internal static class ClusterRecovery
         await using (log)
         {
             await SkipAsync(log, machine, time, cancellationToken);
-            await StopJobsAsync(log, machine.State, cancellationToken);
+            foreach (ClusterCommand stop in StopsOf(machine.State))
+            {
+                _ = await log.ProposeAsync(CommandLevels.Encode(stop), cancellationToken);
+            }
         }
 
         files.WriteView(new MetadataView(machine.State, [address], null));
@@ -81,16 +107,16 @@ internal static class ClusterRecovery
         return machine.State;
     }
 
-    // A job may have ended in the lost commands. If it ran again, it would act on a state that is long gone.
-    private static async Task StopJobsAsync(
-        RaftLog log, ClusterState state, CancellationToken cancellationToken)
+    private static ClusterState? SeenIn(MetadataFiles files)
     {
-        const string Result = "it was stopped, because the metadata was recovered; check the volumes with " +
-            "'qublk status', and repeat its command if it is still needed";
-        foreach (EndJobStep end in state.Jobs.SelectMany(job => job.Steps.Select(
-            (_, at) => new EndJobStep(job.Id, job.Ended + at, Result, (int)ExitCode.Failure))))
+        try
         {
-            _ = await log.ProposeAsync(CommandLevels.Encode(end), cancellationToken);
+            return files.ReadView()?.State;
+        }
+        catch (CommandException)
+        {
+            // A recovery replaces a damaged copy.
+            return null;
         }
     }
 

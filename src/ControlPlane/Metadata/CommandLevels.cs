@@ -33,6 +33,7 @@ internal static class CommandLevels
     /// </summary>
     public static int? Listed(ClusterCommand command) => command switch
     {
+        PauseVolumes or ResolveVolumes => ClusterRules.PauseLevel,
         AttachVolume { Nvme: not null } => ClusterRules.NvmeLevel,
         ReplaceNode { InheritsDisks: true } or SetDisks { Moved: not null } => ClusterRules.AdoptionLevel,
         CreateVolume { HasHashedSerial: true } or RenameVolume { HasHashedSerial: true } =>

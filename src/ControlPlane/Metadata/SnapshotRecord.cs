@@ -87,6 +87,11 @@ internal sealed record RestoreRecord(string Id, SnapshotKey Source, string Title
     /// <summary>The name of the snapshot that has the volume as it was before; null for none.</summary>
     public string? Undo { get; init; }
 
+    /// <summary>
+    /// The same in all restores that began together; null for a single one. An older voter may forget it.
+    /// </summary>
+    public string? Group { get; init; }
+
     /// <summary>No earlier epoch has any of its writes. An older voter may forget it.</summary>
     public ulong? FirstEpoch { get; init; }
 

@@ -83,6 +83,7 @@ internal static class StandbyRules
             : [.. standby.VolumesIn(state).Zip(kept, (volume, snapshot) => new RestoreRecord(
                 HexIds.NextText(), new(volume.Id, snapshot!.Id), $"{volume.Name}@{snapshot.Name}")
             {
+                Group = standby.Members.Count > 1 ? standby.Id : null,
                 Problem = standby.HasNothingFor(volume) ? "it never had any contents, so delete it" : null,
             })]);
 

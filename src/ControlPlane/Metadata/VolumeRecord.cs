@@ -172,6 +172,19 @@ internal sealed record VolumeRecord
     /// </summary>
     public string? Filling { get; init; }
 
+    /// <summary>
+    /// The source of its first data, named as in <see cref="Filling"/>; null if it began empty. It needs no
+    /// level: older programs forget it, so no command's effect may depend on it.
+    /// </summary>
+    public string? Origin { get; init; }
+
+    /// <summary>
+    /// Whether the metadata may have forgotten that its restore or import has ended, or that it was promoted.
+    /// Then it gets no writer, until an operator decides (<see cref="ResolveVolumes"/>).
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsPaused { get; init; }
+
     /// <summary>Its unfinished rollback, or the job that clones it; null for none.</summary>
     public RestoreRecord? Restore { get; init; }
 
@@ -188,6 +201,7 @@ internal sealed record VolumeRecord
     [JsonIgnore]
     public string? Incompleteness => (Restore, Filling) switch
     {
+        _ when IsPaused => PauseRules.Paused(Name),
         (null, null) => null,
         (null, _) => ScheduleRules.StillFilling(this),
         ({ Problem: null }, _) => $"volume {Name} is getting the contents of snapshot {Restore.Title}; " +
@@ -196,7 +210,7 @@ internal sealed record VolumeRecord
     };
 
     [JsonIgnore]
-    public bool IsComplete => Restore is null && Filling is null;
+    public bool IsComplete => Restore is null && Filling is null && !IsPaused;
 
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public SiteRole Role { get; init; }
@@ -209,7 +223,8 @@ internal sealed record VolumeRecord
 
     /// <summary>Says why nobody may see its contents; null if they can be used.</summary>
     [JsonIgnore]
-    public string? Unavailability => Role == SiteRole.Standby ? StandbyRules.Following(Name) : Incompleteness;
+    public string? Unavailability =>
+        Role == SiteRole.Standby && !IsPaused ? StandbyRules.Following(Name) : Incompleteness;
 
     /// <summary>Its snapshots, oldest first.</summary>
     [JsonIgnore]

@@ -20,7 +20,8 @@ namespace Ublk.ControlPlane.Raft;
 internal sealed class RaftDirectory : IDisposable
 {
     /// <summary>What to do about a directory that cannot be used.</summary>
-    public const string Remedy = "restore the file, or wipe the directory and add the voter again";
+    public const string Remedy = "restore the file. Keep the directory, which may hold the last copy of " +
+        "the log, unless the other voters have a leader: only then replace this node";
 
     // Sizes of the library's files in the pinned version: presence and id of the vote, term; version, two
     // indexes.
@@ -203,7 +204,7 @@ internal sealed class RaftDirectory : IDisposable
             {
                 throw new RaftException(RaftError.Directory,
                     $"{IdentityPath} is missing, but other files exist: the first start or a wipe was " +
-                    "interrupted; wipe the directory, or restore the file");
+                    $"interrupted, or the file was lost; {Remedy}");
             }
 
             return;

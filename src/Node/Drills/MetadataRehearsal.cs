@@ -61,7 +61,7 @@ internal static class MetadataRehearsal
         static IEnumerable<string> Content(ClusterState of) =>
         [
             .. of.Nodes.Select(node => $"node {node.Id} {node.Name} {node.Standing}"),
-            .. of.Volumes.Select(volume => $"volume {volume.Name} {volume.Id} {volume.Version} " +
+            .. of.Volumes.Select(volume => $"volume {volume.Name} {volume.Id} {volume.Epoch} " +
                 string.Join(',', volume.Replicas.Select(replica => replica.Incarnation))),
         ];
         if (revision != state.Revision)

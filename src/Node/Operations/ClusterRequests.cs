@@ -68,9 +68,16 @@ internal static class ClusterRequests
     /// <summary>
     /// Attaches a volume without a frontend. Returns the refusal if other work is in the way.
     /// </summary>
+    /// <exception cref="CommandException">The volume is paused.</exception>
     public static async Task<string?> TryAttachWriterAsync(
-        this ClusterAccess cluster, VolumeRecord volume, NodeRecord host, CancellationToken ended)
+        this ClusterAccess cluster, ObservedCluster observed, VolumeRecord volume, NodeRecord host,
+        CancellationToken ended)
     {
+        if (volume.IsPaused || await cluster.PauseIfAheadAsync(observed, volume, ended))
+        {
+            throw new CommandException(ExitCode.Busy, PauseRules.Paused(volume.Name));
+        }
+
         try
         {
             _ = await cluster.AskAsync(host.Id, NodeRpcs.Attach, new() { Volume = volume.Name }, ended);
@@ -167,4 +174,27 @@ internal static class ClusterRequests
     /// <exception cref="CommandException">They cannot.</exception>
     public static VolumeRecord Filled(this VolumeRecord volume) => volume.Unavailability is { } why
         ? throw new CommandException(ExitCode.Busy, why) : volume;
+
+    // A voter that was restored without 'metadata recover' does not know what it has forgotten. Only the
+    // replicas show it, and only until the next writer has got its epochs.
+    private static async Task<bool> PauseIfAheadAsync(
+        this ClusterAccess cluster, ObservedCluster observed, VolumeRecord volume, CancellationToken ended)
+    {
+        ulong epoch = observed.LagOf(volume).Epoch;
+        if (!volume.MayBeOverwritten() || epoch <= volume.Epoch)
+        {
+            return false;
+        }
+
+        // The reports may just be newer than the record.
+        ClusterState state = await cluster.Metadata.ReadAsync(ended);
+        if (state.VolumeWithId(volume.Id) is not { } now || !now.MayBeOverwritten() || epoch <= now.Epoch)
+        {
+            return false;
+        }
+
+        _ = await cluster.ExecuteAsync(
+            new PauseVolumes([.. PauseRules.GroupOf(state, now).Select(one => one.Id)]), ended);
+        return true;
+    }
 }

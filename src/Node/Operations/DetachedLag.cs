@@ -45,6 +45,9 @@ internal sealed class DetachedLag
     public bool IsAheadOfMetadata => _open.Any(
         one => one.Status.Epoch > _volume.Epoch || one.Status.Configuration > _volume.Configuration.Number);
 
+    /// <summary>The highest epoch that an answering replica has seen.</summary>
+    public ulong Epoch => _newest.Epoch ?? 0;
+
     /// <summary>Whether a writer may begin, and would help.</summary>
     public bool CanCatchUp => Lagging.Length > 0 && MayAttach;
 

@@ -271,6 +271,8 @@ internal sealed class ObservedCluster
             IsLatched = volume.IsLatched ? true : null,
             Standing = volume.Standing,
             Filling = volume.Filling,
+            Origin = volume.Origin ?? volume.Restored?.FirstOrDefault()?.Filling,
+            IsPaused = volume.IsPaused ? true : null,
             Standby = volume.Role == SiteRole.Standby && State.StandbyOf(volume.Id) is { } standby
                 ? StandbyView.Of(standby, State, _known.Now) : null,
             IsDemoted = volume.Role == SiteRole.Demoted ? true : null,
@@ -310,6 +312,7 @@ internal sealed class ObservedCluster
     {
         Record = volume,
         NamedBackups = [.. volume.ByBackupSchedule(State).Where(one => one.BackupSchedule!.Name is not null)],
+        RestoreGroup = volume.Restore is { } restore ? new(State, volume, restore) : null,
         MetadataAnswer = _known.Leader is not null,
         AskedNode = _known.Self,
         View = view,

@@ -263,7 +263,11 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
             await cluster.AttachAsync(to, request, cancellationToken);
         }
 
-        await InForceAsync(record);
+        // The first writer after a pause brings the change into force.
+        if (!record.IsPaused)
+        {
+            await InForceAsync(record);
+        }
     }
 
     // A change of the voters that is under way is the planner's to finish, and so is this one if it fails.

@@ -41,7 +41,8 @@ internal sealed class WriterLease : IAsyncDisposable
         if (ClusterAccess.NewestOf(_volume, observed.State) is { Attachment: null } volume)
         {
             _hasAttached = true;
-            _ = await _cluster.TryAttachWriterAsync(volume, host ?? observed.NextHost(volume, null), default);
+            _ = await _cluster.TryAttachWriterAsync(
+                observed, volume, host ?? observed.NextHost(volume, null), default);
         }
     }
 

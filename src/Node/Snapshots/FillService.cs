@@ -144,8 +144,13 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         return now.ViewOf(ClusterAccess.NewestOf(record, now.State));
     }
 
-    private static VolumeRecord Unfilled(VolumeRecord volume) => volume.Filling is not null ? volume
-        : throw new CommandException(ExitCode.Busy, $"volume {volume.Name} has its contents already");
+    private static VolumeRecord Unfilled(VolumeRecord volume) => volume switch
+    {
+        { IsPaused: true } => throw new CommandException(ExitCode.Busy, PauseRules.Paused(volume.Name)),
+        { Filling: null } =>
+            throw new CommandException(ExitCode.Busy, $"volume {volume.Name} has its contents already"),
+        _ => volume,
+    };
 
     private static CommandException Deleted(string volume) =>
         new(ExitCode.NotFound, $"volume {volume} was deleted meanwhile");

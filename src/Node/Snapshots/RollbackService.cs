@@ -31,6 +31,12 @@ internal sealed class RollbackService(
         FoundSnapshot[] due = [.. targets
             .Where(one => one.Volume.Restore is not { Problem: null } now || now.Source != one.Key)];
         Rollback[] parts = await Task.WhenAll(due.Select(one => PlanAsync(one, request, cancellationToken)));
+        if (targets.Length > 1 && parts is [var first, ..])
+        {
+            string group = targets.Except(due).FirstOrDefault()?.Volume.Restore!.Group ?? first.Restore.Id;
+            parts = [.. parts.Select(part => part with { Restore = part.Restore with { Group = group } })];
+        }
+
         if (ClusterMachine.Apply(_cluster.Metadata.State, new BeginRollback(parts)).Answer
             is { Status: not CommandStatus.Done } refusal)
         {

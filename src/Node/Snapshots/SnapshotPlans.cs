@@ -16,6 +16,11 @@ internal static class SnapshotPlans
     public static Decision Restore(Goal goal, JobStep step)
     {
         VolumeRecord volume = goal.Volume;
+        if (volume.IsPaused)
+        {
+            return new End(PauseRules.Paused(volume.Name), ExitCode.Busy);
+        }
+
         if ((step.Restore ?? goal.Memory.First!.Restore) is not { } own)
         {
             return new End("it has the contents of its snapshot");
@@ -37,13 +42,15 @@ internal static class SnapshotPlans
             // This job stays until those of the rollbacks that it has replaced have seen it.
             return goal.Steps.First(one => one.Step.Kind == JobStepKind.Restore).Step != step
                 ? new Progress("finishing")
-                : new End($"it has the contents of snapshot {last.Title}{WayBack(volume, last)}");
+                : new End($"it has the contents of snapshot {last.Title}" +
+                    new RestoreGroup(goal.State, volume, last).WayBack());
         }
 
         if (restore.Problem is { } problem)
         {
-            return new End($"{problem}; {goal.SeeExplain}", problem == RestoreRecord.Cancelled
-                ? ExitCode.Failure : ExitCode.BadImage);
+            return new End(
+                $"{problem}; {new RestoreGroup(goal.State, volume, restore).Remains()}",
+                problem == RestoreRecord.Cancelled ? ExitCode.Failure : ExitCode.BadImage);
         }
 
         Decision decision = goal.NeedWriter() ?? goal.NeedQuorum() ?? goal.Ask(
@@ -78,17 +85,5 @@ internal static class SnapshotPlans
 
             throw new CommandException(ExitCode.TimedOut, failure.Message);
         }
-    }
-
-    private static string WayBack(VolumeRecord volume, RestoreRecord restore)
-    {
-        if (restore.Undo is not { } undo || volume.Snapshot(undo)?.Id == restore.Source.Snapshot)
-        {
-            return "";
-        }
-
-        return volume.Snapshot(undo) is { Copies.Count: > 0 }
-            ? $"; to undo that: qublk snapshot rollback {volume.Name}@{undo}"
-            : $"; that cannot be undone, because snapshot {volume.Name}@{undo} is gone";
     }
 }

@@ -45,7 +45,8 @@ internal sealed partial class StandbyLoop(
 
     private async Task LookAsync(ClusterState state, CancellationToken ending)
     {
-        IReadOnlyList<StandbyRecord> standbys = _cluster.Metadata.IsLeader ? state.Standbys : [];
+        IReadOnlyList<StandbyRecord> standbys =
+            _cluster.Metadata.IsLeader ? [.. state.Standbys.Where(one => !one.IsPausedIn(state))] : [];
         var current = standbys.ToDictionary(standby => standby.Id, StringComparer.Ordinal);
         foreach ((string id, Attempt attempt) in _attempts.ToArray())
         {

@@ -26,7 +26,7 @@ internal sealed class CancelService(ClusterAccess cluster, JobRegistry jobs)
         // Each step is ended as one that has failed, which older releases understand too.
         while (jobs.Find(id) is { IsRunning: true } now)
         {
-            string text = $"{JobRecord.Cancelled}; {ConsequenceOf(job, state)}";
+            string text = $"{JobRecord.Cancelled}; {ConsequenceOf(job, cluster.Metadata.State)}";
             _ = await jobs.EndAsync(new(id, now.Ended, text, (int)ExitCode.Failure), CancellationToken.None);
         }
 
@@ -48,17 +48,23 @@ internal sealed class CancelService(ClusterAccess cluster, JobRegistry jobs)
         JobKind.Maintenance => $"node {job.Subject} may still be in use; to end its maintenance: " +
             $"qublk node maintain {job.Subject} --end",
         _ when job.IsUnasked => "the cluster begins it again later if the volume's settings still ask for it",
-        _ when job.Steps[0] is { Kind: JobStepKind.Restore } step =>
-            "a volume that is partly written cannot be used; see 'qublk volume explain " +
-            $"{state.VolumeWithId(step.Volume)?.Name ?? job.Subject}'",
-        _ => "what has taken effect stays so",
+        _ => RestoresOf(job, state).FirstOrDefault()?.Remains() ?? "what has taken effect stays so",
     };
+
+    private static IEnumerable<RestoreGroup> RestoresOf(JobRecord job, ClusterState state) =>
+        from step in job.Steps
+        join volume in state.Volumes on step.Volume equals volume.Id
+        let restore = step.Restore ?? volume.Restore
+        where step.Kind == JobStepKind.Restore && restore is not null
+        select new RestoreGroup(state, volume, restore);
 
     private async Task WithdrawAsync(JobRecord job, ClusterState before)
     {
         foreach (JobStep step in job.Steps.Where(one => one.Kind == JobStepKind.Restore))
         {
-            if (before.VolumeWithId(step.Volume)?.Restore is { Problem: null } restore)
+            // A later rollback may have taken this one's place.
+            if (before.VolumeWithId(step.Volume)?.Restore is { Problem: null } restore &&
+                restore.Id == (step.Restore ?? restore).Id)
             {
                 _ = await cluster.ExecuteAsync(new EndRestore(restore.Id, RestoreRecord.Cancelled), default);
             }

@@ -98,8 +98,9 @@ internal sealed class Chores(ControlOptions options)
     {
         VolumeRecord volume = goal.Volume;
         long unfinishedMs = goal.UnchangedMs("change", (volume.Configuration.Number, volume.Restore?.Id));
-        if (volume.Restore is { Problem: null } && unfinishedMs >= Leftovers.AbandonedMs && !_facts.Jobs.Any(
-            job => job.Steps.Any(step => step.Volume == volume.Id && step.Kind == JobStepKind.Restore)))
+        if (volume is { Restore.Problem: null, IsPaused: false } && unfinishedMs >= Leftovers.AbandonedMs &&
+            !_facts.Jobs.Any(
+                job => job.Steps.Any(step => step.Volume == volume.Id && step.Kind == JobStepKind.Restore)))
         {
             return Begin(goal, JobRecord.Restore([volume]));
         }

@@ -163,7 +163,8 @@ internal sealed record Goal(
             return Act(
                 "attach", $"attaching it to node {host.Name} for this work", async (operations, ended) =>
             {
-                if (await operations.Cluster.TryAttachWriterAsync(Volume, host, ended) is { } refusal)
+                if (await operations.Cluster.TryAttachWriterAsync(Observed, Volume, host, ended)
+                    is { } refusal)
                 {
                     throw new CommandException(ExitCode.TimedOut, refusal);
                 }

@@ -133,6 +133,15 @@ internal sealed class AttachmentState(
     // Requests more epochs. This also records a daemon run that has been using its predecessor's epochs.
     public async Task RecordAsync(ulong above)
     {
+        // The replicas know a writer that the metadata has forgotten. New epochs would hide that from the
+        // leader, which pauses the volume instead of attaching it again.
+        if (host.Metadata.State.VolumeWithId(Id) is { } volume && volume.MayBeOverwritten() &&
+            above > Math.Max(volume.Epoch, Known))
+        {
+            _loss ??= $"the replicas of volume {Name} have had a newer writer";
+            throw new InvalidOperationException(_loss);
+        }
+
         Task<CommandAnswer> AttachAsync() => ProposeAsync(CommandOf(above) with { TakesOver = !IsRecorded });
         CommandAnswer answer = await AttachAsync();
         if (answer.Status == CommandStatus.Conflict && !IsRecorded)

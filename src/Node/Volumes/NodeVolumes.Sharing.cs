@@ -13,6 +13,15 @@ internal sealed partial class NodeVolumes
         ClusterState state = await host.Metadata.ReadAsync(cancellationToken);
         if (Find(volume) is { } earlier && state.Volume(volume)?.AttachmentOn(host.Node.Value) is null)
         {
+            // That attachment waits for the metadata to catch up, so it does not end by itself.
+            if (earlier.Loss is null && earlier.LastEpoch > state.VolumeWithId(earlier.Id)?.Epoch)
+            {
+                throw new CommandException(ExitCode.Busy,
+                    $"volume {volume} is still served on node {state.Node(host.Node.Value)?.Name}, in an " +
+                    "attachment that the recovered metadata has forgotten",
+                    "stop its users, restart the daemon there, and repeat the command");
+            }
+
             await earlier.Gone.WaitAsync(s_leftLimit, host.Time, cancellationToken);
             Forget(earlier);
         }

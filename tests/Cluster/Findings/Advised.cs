@@ -53,7 +53,7 @@ internal static class Advised
         this TestNode node, string message, string verb, params string[] values)
     {
         // In quotes it ends with them, and otherwise with its clause.
-        const string Word = @"(?:'[^']*'|\\.|\.(?=\S)|[^\s;,().'])+";
+        const string Word = @"(?:'[^']*'|\\.|[.,](?=\S)|[^\s;,().'])+";
         Match command = Regex.Match(message, $"(?<=')qublk {verb}[^']*|qublk {verb}(?: {Word})*");
         Assert.True(command.Success, $"'qublk {verb}' is not advised in: {message}");
         var left = new Queue<string>(values);

@@ -84,6 +84,7 @@ internal sealed class Repair(JudgedCluster cluster)
     private async Task AfterLossAsync()
     {
         await Wait.UntilAsync(HasLeaderAsync, () => "The metadata has no leader.");
+        await Wait.UntilAsync(ResumePausedAsync, () => "A volume stays paused.");
         _snapshots.Excuse();
 
         // What a job does to the last copies shows only if it is left to its end.
@@ -143,6 +144,18 @@ internal sealed class Repair(JudgedCluster cluster)
         }
 
         return false;
+    }
+
+    // After a recovery, the model expects nothing of a volume, so its restore may run again.
+    private async Task<bool> ResumePausedAsync()
+    {
+        VolumeView? paused = (await cluster.LookAsync()).Volumes.FirstOrDefault(one => one.IsPaused == true);
+        if (paused is not null)
+        {
+            _ = await RunAsync("volume", "resolve", paused.Name, "--resume", "--yes", "--no-wait");
+        }
+
+        return paused is null;
     }
 
     private async Task<bool> AcceptLossAsync(JudgedVolume volume)

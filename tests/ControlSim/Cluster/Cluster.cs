@@ -102,6 +102,21 @@ internal sealed class Cluster
         Elect();
     }
 
+    /// <summary>Restarts all nodes with an older state, and some commands after it.</summary>
+    public void Forget(ClusterState old, IEnumerable<ClusterCommand> commands)
+    {
+        World.Trace?.Invoke($"  log {Name}: returns to revision {old.Revision}");
+        Hosts.ForEach(host => host.Kill());
+        States.Add(old);
+        foreach (ClusterCommand command in commands.Prepend(
+            new SkipRevisions(old.Revision + SkipRevisions.Farthest)))
+        {
+            _ = Commit(command);
+        }
+
+        Start();
+    }
+
     public bool IsLedBy(Daemon daemon) => daemon == Leader && daemon.Host.IsUp && HasMajority;
 
     /// <summary>Lets the voters and the writers notice, soon, that something has come or gone.</summary>

@@ -56,6 +56,11 @@ internal sealed class History(World world, Profile profile)
         }
 
         await SettleAsync();
+        if (profile.MayForget && _random.OneIn(2))
+        {
+            _ = await StepIn(_random.Pick(world.Clusters)).TryAsync(RecoveryCheck.PlayAsync);
+        }
+
         world.Clock.Stop();
     }
 

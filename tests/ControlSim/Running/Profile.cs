@@ -49,6 +49,9 @@ internal sealed record Profile(string Name, Verb[] Verbs)
     /// <summary>The mistakes in the edits of this name are searched for in its histories.</summary>
     public string Subject { get; init; } = "Replicas";
 
+    /// <summary>Whether some of its histories end with a <see cref="RecoveryCheck"/>.</summary>
+    public bool MayForget => Subject is "Snapshots" or "Standbys";
+
     public int Clusters { get; init; } = 1;
 
     /// <summary>Whether it has few commands, and long faults that come in pairs.</summary>

@@ -36,6 +36,7 @@ public sealed class AdminErrorTests
         ["POST /v1/volumes/web/replicas/1/remove"] = """{"node":null,"writeQuorum":1}""",
         ["POST /v1/volumes/web/replicas/1/replace"] = """{"node":"a","writeQuorum":1}""",
         ["POST /v1/volumes/web/accept-loss"] = """{"keep":["a"],"off":["b"],"isPlan":true}""",
+        ["POST /v1/volumes/web/resolve"] = """{"resumes":true,"isPlan":true}""",
         ["POST /v1/nodes/a/address"] = """{"address":"a","dataAddress":"b"}""",
         ["POST /v1/nodes/a/maintain"] = """{"isForced":true}""",
         ["POST /v1/nodes/a/clean"] = """{"isForced":true}""",

@@ -128,6 +128,8 @@ internal sealed partial class FakeOperations
         routes.Map(
             VolumeApi.AcceptLoss, (call, request) => DoAsync($"accept-loss {call.Volume} {Text(request)}",
                 new LossView(Answer, "writes may be missing", 0), call));
+        routes.Map(VolumeApi.ResolveVolume, (call, request) =>
+            DoAsync($"resolve {call.Volume} {Text(request)}", new ResolutionView([call.Volume]), call));
         routes.Map(VolumeApi.ScrubVolume, call => DoAsync($"scrub {call.Volume}", NextJob(), call));
         routes.Map(VolumeApi.AddReplica,
             (call, request) => DoAsync($"add {call.Volume} {Text(request)}", NextJob(), call));

@@ -33,7 +33,7 @@ internal static partial class ExplanationRules
         Verb($"qublk volume attach {Name} --node {Name} --nvme [^ ]+ --takeover"),
         Verb($"qublk snapshot (list {Name}|rollback {Name}@{Name})"),
         Verb($"qublk standby (list|create {Name} --from ACCESS|promote {Name}( --force)?)"),
-        Verb($"qublk job cancel --switch {Name}"),
+        Verb($"qublk job cancel --switch {Name}"), Verb($"qublk volume resolve {Name} --(keep|resume)"),
         Verb("qublk (replica check|disk add) (/[^ ]+|'[^']+')"),
     ];
 

@@ -62,6 +62,7 @@ internal sealed class RandomFacts(int[] choices)
             {
                 Damage = Pick(8) > 0 ? null : [new(Among<uint?>(null, 1, 99), "it differs")],
                 Filling = Among(null, null, "/an  image"),
+                IsPaused = Pick(8) == 7 && facts.Record.Attachment is null,
                 Restore = Among(0, 0, 0, 1) == 0 ? null : new("1", default, "db@monday")
                 {
                     Undo = Among(null, "undo-1"), Problem = Among(null, "it is\ndamaged"),

@@ -78,6 +78,7 @@ public sealed class VolumeExplainerTests
         string tests = string.Concat(Repository.Files
             .Where(file => file.StartsWith("tests/Unit/Operations/", StringComparison.Ordinal) ||
                 file.StartsWith("tests/Cluster/Snapshots/", StringComparison.Ordinal) ||
+                file.StartsWith("tests/Cluster/Safeguards/", StringComparison.Ordinal) ||
                 file.StartsWith("tests/Cluster/Nvme/", StringComparison.Ordinal) ||
                 file.StartsWith("tests/Cluster/Standbys/", StringComparison.Ordinal) ||
                 file.StartsWith("tests/Cluster/Findings/", StringComparison.Ordinal))

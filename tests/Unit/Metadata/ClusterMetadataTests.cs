@@ -181,7 +181,7 @@ public sealed class ClusterMetadataTests
         // Otherwise an incomplete log counts as damaged, and is left untouched.
         Directory.CreateDirectory(Path.Combine(node.LogPath, "log"));
         RaftException damaged = await Assert.ThrowsAsync<RaftException>(() => node.StartAsync());
-        Assert.Contains("wipe the directory", damaged.Message, StringComparison.Ordinal);
+        Assert.Contains("Keep the directory", damaged.Message, StringComparison.Ordinal);
         Assert.True(Directory.Exists(node.LogPath));
         Directory.Delete(node.LogPath, recursive: true);
         await File.WriteAllTextAsync(Path.Combine(node.Root, "cluster.json"), "{");
