@@ -54,6 +54,13 @@ internal sealed class TestDisk(string mount) : IAsyncDisposable
         _isMounted = true;
     }
 
+    /// <summary>Mounts the device that it was mounted from before.</summary>
+    public async Task MountDeviceAsync(string device)
+    {
+        await RunAsync("mount", device, mount);
+        _isMounted = true;
+    }
+
     /// <summary>Mounts its ext4 at another place instead.</summary>
     public async Task MoveToAsync(TestDisk other)
     {

@@ -40,7 +40,9 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         Mistake.PieceBesideFormerWrite, Mistake.FlushedBeyondBrokenClaim, Mistake.JoinForgetsOutOfOrder,
         Mistake.LearnerNeedNotSync, Mistake.PositionWithoutLease, Mistake.HoldIgnored,
         Mistake.GhostHidesWrite, Mistake.ImageNotChecked, Mistake.LivePageReadyAtOnce,
-        Mistake.OldSampleTrusted,
+        Mistake.OldSampleTrusted, Mistake.PageOfAnotherMounting, Mistake.ClosedWithoutSync,
+        Mistake.ClosedWithoutVersions, Mistake.CloseOutlivesOpening, Mistake.CopyIsSource,
+        Mistake.CopyNotCompared,
     ];
 
     private readonly WorldPools _pools = new();

@@ -43,6 +43,9 @@ internal readonly record struct SimulatedHistory(
     /// <inheritdoc cref="ReplicaWatch.StartsAfterOutage"/>
     public int StartsAfterOutage { get; init; }
 
+    /// <inheritdoc cref="ClusterHistory.ExactReboots"/>
+    public int ExactReboots { get; init; }
+
     /// <summary>Runs the history of a seed.</summary>
     /// <param name="pools">Memory; may be used by one history at a time.</param>
     /// <exception cref="Judge.HistoryException">A guarantee was violated.</exception>

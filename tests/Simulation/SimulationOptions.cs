@@ -111,6 +111,12 @@ internal sealed partial record SimulationOptions
     /// <summary>Whether the host must be fenced before a recovery loses its writes, as over NVMe.</summary>
     public bool HasRemoteHost => Seed > 1_000_000 && Seed % 13 < 3 && Kind == HistoryKind.Mixed;
 
+    /// <summary>
+    /// Whether a power cut may be a reboot in order or a failed filesystem instead, and files are copied
+    /// between two processes. No seed that once found a bug is among these.
+    /// </summary>
+    public bool HasRemounts => Seed > 2_000_000 && Seed % 17 is >= 6 and <= 11;
+
     /// <summary>Operations of the write window.</summary>
     public int WindowOperations { get; init; } = 256;
 

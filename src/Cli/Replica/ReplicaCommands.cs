@@ -102,7 +102,8 @@ internal static class ReplicaCommands
         var command = new Verb("accept", "Use an image that was refused as replaced or too short",
             "Use this only for an exact copy that was made while the replica was closed, such as an image " +
             "that you moved to another disk. Any other file gives wrong data, so rebuild the replica from " +
-            "the others if you can.",
+            "the others if you can. If all of a replica's files were copied, this spares it the comparison " +
+            "with the others.",
             examples: ["replica accept db.img"])
         {
             s_image,

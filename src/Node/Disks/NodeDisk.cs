@@ -45,6 +45,9 @@ internal sealed class NodeDisk(
     /// <summary>The bytes that are promised to no replica, given the size of its filesystem.</summary>
     public required Func<long, long> KeptFreeOf { get; init; }
 
+    /// <summary>Called when a check finds it failing or missing, before its health says so.</summary>
+    public required Action OnUnreadable { get; init; }
+
     /// <summary>Lets the bulk writes to it yield to the commits of its replicas.</summary>
     public Contention Contention => contention;
 
@@ -96,8 +99,14 @@ internal sealed class NodeDisk(
         if (_checking.TryEnter(waits ? s_hangLimit : TimeSpan.Zero))
         {
             _check = new Pending(time.GetTimestamp());
-            _health = HealthNow(
+            DiskHealth health = HealthNow(
                 isDoubted || _health.State != DiskState.Ok || Outlasts(_change, s_changeLimit));
+            if (health != _health && health.State is DiskState.Missing or DiskState.Failing)
+            {
+                OnUnreadable();
+            }
+
+            _health = health;
             _check = null;
             _checking.Exit();
         }

@@ -21,6 +21,9 @@ internal sealed class NodeDisks(
     /// <summary>The setting 'keep-free' in bytes, for a filesystem of a given size.</summary>
     public required Func<long, long> KeptFreeOfData { get; init; }
 
+    /// <summary>Gets the name of a disk that a check finds failing or missing.</summary>
+    public Action<string>? OnUnreadable { get; set; }
+
     public IReadOnlyList<NodeDisk> All =>
         [.. (state().Node(directory.Identity!.Node)?.Disks ?? DiskRecord.Usual).Select(Of)];
 
@@ -57,5 +60,6 @@ internal sealed class NodeDisks(
         disk.Name, folder, disk.Path is null, _contentions.GetOrAdd(disk.Name, _ => new(isPaced)), time)
     {
         KeptFreeOf = disk.Path is null ? KeptFreeOfData : _ => 0,
+        OnUnreadable = () => OnUnreadable?.Invoke(disk.Name),
     });
 }

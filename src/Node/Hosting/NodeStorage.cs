@@ -56,15 +56,6 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
     public Task<DiskRecord> AdoptDiskAsync(DiskRecord disk, DiskFolder found) => Task.Run(() =>
     {
         RequireUnshared(disk.Path!, found.Path);
-
-        // Copied in use, a replica's metadata may vouch for writes that its image lacks.
-        if (Directory.EnumerateFiles(found.Path, "*.img").FirstOrDefault(ReplicaStore.IsCopy) is { } copy)
-        {
-            throw Refusal($"{copy} is a copy of a replica's file, and may lack writes",
-                "add the disk itself; if it was not used during or after the copy, see " +
-                "'qublk replica accept --help'");
-        }
-
         string findings = disk.Findings ?? DiskProbe.Summary(DiskProbe.Run(disk.Path!, node.Services.Time));
         if (found.Path != Own.FolderOf(disk))
         {

@@ -43,6 +43,7 @@ internal sealed partial class NodeReplicas
     {
         (_directory, _metadata, Disks, _loops, _time) = (directory, metadata, disks, loops, time);
         _room = new SpaceReservations(directory, name => Find(name)?.Image, time);
+        disks.OnUnreadable = DistrustLivePages;
     }
 
     /// <summary>The most replicas that this node takes.</summary>
@@ -351,6 +352,18 @@ internal sealed partial class NodeReplicas
             {
                 _ = Task.Run(() => disk.Check(doubted.Contains(disk)), ending);
             }
+        }
+    }
+
+    // The disk may return without writes that its replicas had not synced, and not every filesystem shows
+    // that it was mounted again.
+    private void DistrustLivePages(string disk)
+    {
+        foreach ((VolumeRecord volume, ReplicaRecord replica) in
+            OwnIn(_metadata.State.Volumes).Where(own => own.Replica.Disk == disk))
+        {
+            using LoopSeat seat = _loops.AssignLoop(new VolumeId(HexIds.Parse(volume.Id)));
+            seat.Home.Replicas.DistrustLivePage(new Incarnation(HexIds.Parse(replica.Incarnation)));
         }
     }
 

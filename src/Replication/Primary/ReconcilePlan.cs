@@ -102,7 +102,10 @@ internal sealed class ReconcilePlan
     public (long OffsetBytes, int LengthBytes) RangeOf(int region) =>
         StoreFormat.RangeOfRegion(region, _sizeBytes);
 
-    /// <summary>The source of a region: the replica with the highest claim.</summary>
+    /// <summary>
+    /// The source of a region: the replica with the highest claim. If that one is void and doubts its data,
+    /// as a copy does, a replica that is sure of the same version takes its place (rule 31).
+    /// </summary>
     public int SourceOf(int region)
     {
         int best = -1;
@@ -114,7 +117,17 @@ internal sealed class ReconcilePlan
             }
         }
 
-        return best;
+        int sure = -1;
+        bool isDoubted = _claims[best]!.IsVoid && _claims[best]!.Doubts(region);
+        for (int place = 0; isDoubted && place < _claims.Length; place++)
+        {
+            if (IsSureOfSame(place, _claims[best]!, region) && (sure < 0 || IsBetter(place, sure, region)))
+            {
+                sure = place;
+            }
+        }
+
+        return sure < 0 ? best : sure;
     }
 
     /// <summary>Uncertain regions in which a replica may lack some of the authoritative data.</summary>
@@ -208,6 +221,11 @@ internal sealed class ReconcilePlan
 
         return false;
     }
+
+    private bool IsSureOfSame(int place, ReplicaClaim other, int region) =>
+        _claims[place] is { HasFailed: false } claim && claim.LastHistory == other.LastHistory &&
+        !claim.Doubts(region) && !claim.IsMissing(region) && !other.IsMissing(region) &&
+        claim.VersionOf(region) == other.VersionOf(region);
 
     private bool IsBetter(int place, int best, int region)
     {

@@ -194,6 +194,21 @@ internal sealed class ReplicaClaim
     /// <summary>Whether a region is missing there.</summary>
     public bool IsMissing(long region) => TryGetMissing(region, out _);
 
+    /// <summary>Whether it lists a region among its intents, and so does not vouch for its data.</summary>
+    public bool Doubts(long region)
+    {
+        long first = region * StoreFormat.GrainsPerRegion;
+        int low = 0, high = _intents.Count;
+        while (low < high)
+        {
+            int middle = (low + high) / 2;
+            bool isBehind = first >= _intents[middle].FirstGrain + _intents[middle].Count;
+            (low, high) = isBehind ? (middle + 1, high) : (low, middle);
+        }
+
+        return low < _intents.Count && _intents[low].FirstGrain < first + StoreFormat.GrainsPerRegion;
+    }
+
     // Binary search: the runs are sorted by region, and there may be very many.
     private bool TryGetMissing(long region, out MissingRun found)
     {

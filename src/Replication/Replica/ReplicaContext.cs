@@ -126,9 +126,25 @@ internal sealed class ReplicaContext
 
     /// <summary>
     /// The intents that the I-rule requires, region by region. The others could have been cleared, so they
-    /// put nothing in doubt (docs/internals/replication.md, rule 27).
+    /// put nothing in doubt (docs/internals/replication.md, rule 27). In a copy, everything that was ever
+    /// written is in doubt. It gets no intents for that, so it keeps its checksums (rule 31).
     /// </summary>
-    public IEnumerable<(int Region, int First, int Count)> RequiredIntents()
+    public IEnumerable<(int Region, int First, int Count)> RequiredIntents() =>
+        State.Boot.IsCopy ? WrittenRegions() : UnclearableIntents();
+
+    private IEnumerable<(int Region, int First, int Count)> WrittenRegions()
+    {
+        for (int region = 0; region < State.Versions.Regions; region++)
+        {
+            (int first, int count) = State.Intents.OfRegion(region);
+            if (Live.Version(region) > 0 || State.Intents.ContainsAny(first, count))
+            {
+                yield return (region, first, count);
+            }
+        }
+    }
+
+    private IEnumerable<(int Region, int First, int Count)> UnclearableIntents()
     {
         foreach ((int first, int count) in State.Intents.EachRun())
         {
@@ -224,4 +240,6 @@ internal enum ReplicaIo : byte
     ChecksumSync,
     /// <summary>A read for an overlay; its number.</summary>
     Overlay,
+    /// <summary>The record of a close in order.</summary>
+    Closing,
 }

@@ -84,14 +84,18 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
             OnAccepted = _resync.OnOperation,
             OnApplied = OnApplied,
         };
-        _claims = new ReplicaClaims(_context, _progress) { IsMemoryIntact = isTrusted };
+        bool isCopy = opened.IsCopy || State.Boot.IsCopy;
+        _claims = new ReplicaClaims(_context, _progress)
+        {
+            IsMemoryIntact = (isTrusted || State.Boot.IsClosed) && !isCopy,
+        };
         _start = new ReplicaStart(_context, _progress);
         _reads = new ReplicaReads(_context, _progress, order, firstRead);
         _copies = new ReplicaCopies(_context, _intents);
         _holes = new ReplicaHoles(_context, _flushes, _resync, IsInStream);
         _cuts = new ReplicaCuts(_context, _progress, _writes, _image);
         _lastWriteAt = now;
-        RecordOpening(opened, boot);
+        RecordOpening(opened, boot with { IsCopy = isCopy });
     }
 
     /// <summary>The durable state.</summary>
@@ -316,7 +320,10 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
                 _isReady = true;
                 _context.Live.MakeReady();
                 ShowCondition();
-                _sessions.TakeWaiting(OnMayOpen);
+                _sessions.ForEach(OnMayOpen);
+                break;
+            case ReplicaIo.Closing:
+                _closeStage = CloseStage.Closed;
                 break;
             default:
                 break; // A longer lease is already in the state.
@@ -332,8 +339,16 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
             live.Prepare(
                 opened.Superblock.Identity.Incarnation, boot, opened.State, opened.Position.LastRecord,
                 opened.Applied);
+            if (opened.State.Boot.IsClosed)
+            {
+                live.MakeReady(); // Nothing was lost, and the opening is about to replace the ring's proof.
+            }
+
+            return;
         }
-        else if (live.Applied.Epoch != opened.Applied.Epoch)
+
+        live.Mounting = boot.Mounting;
+        if (live.Applied.Epoch != opened.Applied.Epoch)
         {
             live.BeginHistory(opened.Applied); // A crash came between updating the ring and the page.
         }
@@ -377,6 +392,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
 
         _holes.Step();
         _reads.Step();
+        StepClose();
         MoveRingWhenPaused();
         _context.Log.Issue();
     }

@@ -52,13 +52,13 @@ internal sealed class ReplicaSessions
         }
     }
 
-    /// <summary>Answers the sessions that waited for the replica to become ready.</summary>
-    public void TakeWaiting(Action<PeerSession> open)
+    /// <summary>Visits each session; a visit may end sessions.</summary>
+    public void ForEach(Action<PeerSession> visit)
     {
         PeerSession[] all = [.. _sessions];
         foreach (PeerSession session in all)
         {
-            open(session);
+            visit(session);
         }
     }
 }

@@ -155,6 +155,12 @@ internal sealed class ReplicaStart
                 new ConditionEntry(State.Condition | ReplicaCondition.Voided, Math.Max(1, old.Epoch)));
         }
 
+        if (State.Boot.IsCopy)
+        {
+            // What was in doubt has been reconciled, or is missing from now on.
+            _context.Log.AddToBatch(State.Boot with { IsCopy = false });
+        }
+
         AddMissing(missing);
         Stamp();
         _context.Log.EndBatch(ReplicaContext.Name(ReplicaIo.Start));

@@ -48,6 +48,12 @@ internal interface IHostReader
 /// </summary>
 internal sealed class LocalReplica : IReplicaHome
 {
+    /// <summary>
+    /// How long closing in order may take. A busy spinning disk needs a few seconds for its sync. After the
+    /// limit the replica is closed as by a crash.
+    /// </summary>
+    public static readonly TimeSpan CloseLimit = TimeSpan.FromSeconds(10);
+
     private const long FirstPauseNs = 50_000_000;
     private const int MaxDoublings = 8; // 12.8 seconds.
 
@@ -57,6 +63,7 @@ internal sealed class LocalReplica : IReplicaHome
     private readonly EventDispatcher _turn;
     private readonly IReplicaOwner _owner;
     private readonly CorruptBlocks _corrupt = new();
+    private readonly LoopTimer _closeTimer;
     private TaskCompletionSource? _closed;
     private int _failures;
     private ReplicaFault _fault;
@@ -73,6 +80,7 @@ internal sealed class LocalReplica : IReplicaHome
         _memory = memory;
         _turn = turn;
         _owner = owner;
+        _closeTimer = new LoopTimer(OnCloseLate);
     }
 
     /// <summary>Path of the image.</summary>
@@ -207,6 +215,30 @@ internal sealed class LocalReplica : IReplicaHome
         }
     }
 
+    /// <summary>Closes it in order and for good, so that it comes back exact even after a reboot.</summary>
+    /// <param name="problem">The reason.</param>
+    public void Close(string problem)
+    {
+        IsHeld = true;
+        if (IsOpen && (Driver!.IsLost || Driver.Files.Watch.Loss is not null))
+        {
+            Lose(hasFailed: true, problem);
+        }
+        else if (IsOpen)
+        {
+            (Problem, _fault) = (problem, ReplicaFault.None);
+            _loop.Schedule(_closeTimer, CloseLimit);
+            Driver!.Close(problem);
+        }
+    }
+
+    private void OnCloseLate()
+    {
+        _turn.Begin();
+        Driver!.Stop(hasFailed: Driver.Files.Watch.Loss is not null, "its disk does not answer");
+        _turn.End();
+    }
+
     private ReplicaFault FaultOfDriver()
     {
         if (Driver!.FirstError == 0 && Driver.Files.Watch.Loss is not null)
@@ -288,6 +320,7 @@ internal sealed class LocalReplica : IReplicaHome
 
     void IReplicaHome.OnReplicaQuiet(ReplicaDriver driver)
     {
+        _closeTimer.Cancel();
         Action close = driver.Files.KeepOpen();
         driver.Dispose();
         Driver = null;

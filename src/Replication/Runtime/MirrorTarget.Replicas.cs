@@ -118,8 +118,7 @@ public sealed partial class MirrorTarget
     {
         foreach (LocalReplica replica in _replicas)
         {
-            replica.IsHeld = true;
-            replica.Lose(hasFailed: false, "the volume is closed");
+            replica.Close("the volume is closed");
         }
 
         EndIfQuiet();

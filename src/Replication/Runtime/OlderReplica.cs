@@ -36,7 +36,7 @@ public sealed record OlderReplica(string Image, HistoryPoint Holds, ulong Rememb
     /// after an earlier one was served, it has enough records, but lacks the epoch of its live page.
     /// </summary>
     internal static string? RefusalOf(ReplicaFiles files) =>
-        files.Opened.Trust == LivePageTrust.Trusted &&
+        ReplicaStore.KnowsRecords(files.Opened.Trust) &&
         files.Live.Page.Applied.Epoch > files.Opened.State.History.Last.Epoch
             ? $"{files.Path} is older than the state that this host last saw; " +
                 $"{StoreFiles.Replace(files.Path)}" : null;

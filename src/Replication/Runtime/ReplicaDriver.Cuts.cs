@@ -18,7 +18,7 @@ internal sealed partial class ReplicaDriver
     public void OnCutEvent(Action handle)
     {
         _turn.Begin();
-        if (!IsStopped)
+        if (!_isHalted)
         {
             handle();
         }

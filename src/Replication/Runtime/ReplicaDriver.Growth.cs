@@ -32,7 +32,7 @@ internal sealed partial class ReplicaDriver
 
     private void OnImageExtended(int result, long sizeBytes)
     {
-        if (!IsStopped)
+        if (!_isHalted)
         {
             result = result < 0 ? result : ReplicaGrowth.ExtendLive(_files.Live, sizeBytes);
             Machine.OnImageGrown(result, _files.Live.Page, _loop.NowNs, hasLongerRing: _longer is not null);
@@ -49,7 +49,7 @@ internal sealed partial class ReplicaDriver
         }
 
         NoteError(moved is null ? -Errno.EIO : 0);
-        if (!IsStopped)
+        if (!_isHalted)
         {
             Machine.OnRingMoved(_longer!.Layout, moved?.Position, _loop.NowNs);
         }

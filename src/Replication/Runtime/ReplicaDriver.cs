@@ -35,6 +35,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     private int _hostReads;
     private int _lastSession;
     private long _lengthSeenAt;
+    private bool _isHalted;
     private bool _isDisposed;
 
     /// <summary>Opens a replica; its machine answers once it has recorded that.</summary>
@@ -87,7 +88,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     /// <summary>Its files.</summary>
     public ReplicaFiles Files => _files;
 
-    /// <summary>Whether it is closing; its machine gets no more events.</summary>
+    /// <summary>Whether it is closing; its machine gets no more messages.</summary>
     public bool IsStopped { get; private set; }
 
     /// <summary>Registers a new session.</summary>
@@ -169,6 +170,16 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         });
     }
 
+    /// <summary>Ends all sessions, and stops once the machine has closed in order.</summary>
+    /// <param name="text">The human-readable reason.</param>
+    public void Close(string text)
+    {
+        EndSessions(CloseReason.Shutdown, text);
+        HurryCopies();
+        Machine.Close(_loop.NowNs);
+        TellIfQuiet();
+    }
+
     /// <summary>
     /// Stops the replica and ends all its sessions. No new I/O starts, and its home is notified once the I/O
     /// in flight completes.
@@ -177,22 +188,16 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     /// <param name="text">The human-readable reason.</param>
     public void Stop(bool hasFailed, string text)
     {
-        if (IsStopped)
+        if (_isHalted)
         {
             return;
         }
 
-        IsStopped = true;
+        _isHalted = true;
         _isBackground = false;
         _copies.Close();
         _copyTimer.Cancel();
-        foreach (IReplicaSession session in _sessions.Values)
-        {
-            session.End(hasFailed ? CloseReason.Failed : CloseReason.Shutdown, text);
-        }
-
-        _sessions.Clear();
-        _cuts.ForEach(cut => cut.Fail($"the replica was closed: {text}"));
+        EndSessions(hasFailed ? CloseReason.Failed : CloseReason.Shutdown, text);
         if (hasFailed)
         {
             _files.DistrustLive();
@@ -250,7 +255,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
             _hostReads--;
             _home.OnHostReadEnded(this, operation, result);
         }
-        else if (!IsStopped)
+        else if (!_isHalted)
         {
             Machine.OnImageEnded(operation.Name, result, _loop.NowNs);
         }
@@ -283,7 +288,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         () => HoleSearch.Run(_files, regions),
         holes =>
         {
-            if (!IsStopped)
+            if (!_isHalted)
             {
                 Machine.OnHolesFound(search, _home.WithoutCorrupt(holes), _loop.NowNs);
             }
@@ -372,7 +377,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         NoteError(result);
         _metadataInFlight--;
         _home.Meter.OnEnded(result);
-        if (!IsStopped)
+        if (!_isHalted)
         {
             Machine.OnMetadataWritten(result, _loop.NowNs);
         }
@@ -384,9 +389,25 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     private BlockFile<RecordEnding> OpenMetadata() =>
         new(_files.Metadata, _loop, maxOperations: 1, isInTable: false);
 
+    private void EndSessions(CloseReason reason, string text)
+    {
+        IsStopped = true;
+        foreach (IReplicaSession session in _sessions.Values)
+        {
+            session.End(reason, text);
+        }
+
+        _sessions.Clear();
+        _cuts.ForEach(cut => cut.Fail($"the replica was closed: {text}"));
+    }
+
     private void TellIfQuiet()
     {
-        if (IsStopped && IsQuiet && !_isDisposed)
+        if (!_isHalted && Machine.IsClosed)
+        {
+            Stop(IsLost, "it has closed in order");
+        }
+        else if (_isHalted && IsQuiet && !_isDisposed)
         {
             _home.OnReplicaQuiet(this);
         }

@@ -116,8 +116,7 @@ public sealed class ReplicaFiles : IDisposable
             live = ReplicaLiveFile.Open(path, opened.State.Versions.Regions);
             stamped = new StampedImage(path, opened.Superblock.Identity.Incarnation, FileAccess.ReadWrite);
             var guard = new ImageGuard(stamped);
-            guard.Verify(opened.State, opened.Trusted(live));
-            guard.Stamp();
+            opened = guard.Admit(opened, opened.Trusted(live));
             return new ReplicaFiles(
                 path, image, metadata, checksums, live, livePath, opened, boot,
                 new FileWatch(stamped, guard, opened));
@@ -216,8 +215,7 @@ public sealed class ReplicaFiles : IDisposable
     private static string PointToLive(string image, Incarnation incarnation, string directory)
     {
         Directory.CreateDirectory(directory);
-        string file = System.IO.Path.Combine(
-            System.IO.Path.GetFullPath(directory), incarnation + StoreFormat.LiveEnding);
+        string file = ReplicaLiveFile.PathIn(directory, incarnation);
         string pointer = ReplicaFormat.LivePath(image);
         string? former = new FileInfo(pointer).LinkTarget;
         if (former != file)

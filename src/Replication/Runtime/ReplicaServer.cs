@@ -111,6 +111,10 @@ public sealed class ReplicaServer : ISessionHost
         await _loop.InvokeAsync(replica.Free).ConfigureAwait(false);
     }
 
+    /// <summary>Makes the next opening of a replica distrust its live page. Any thread.</summary>
+    public void DistrustLivePage(Incarnation incarnation) =>
+        ReplicaLiveFile.Distrust(_options.LiveDirectory, incarnation);
+
     /// <summary>Runs the session of an accepted connection. Any thread.</summary>
     /// <inheritdoc/>
     public async Task<SessionEnd> RunAsync(ConnectionContext connection, Action onOpened)
@@ -130,19 +134,27 @@ public sealed class ReplicaServer : ISessionHost
         return await run.ConfigureAwait(false);
     }
 
-    /// <summary>Ends all sessions and closes all replicas. Stop accepting first. Any thread.</summary>
+    /// <summary>
+    /// Ends all sessions and closes all replicas. A replica whose disk hangs is left to the end of the
+    /// process. Stop accepting first. Any thread.
+    /// </summary>
     public async Task StopAsync()
     {
         Task sessions = await _loop.InvokeAsync(EndSessions).ConfigureAwait(false);
         await sessions.ConfigureAwait(false);
-        Task replicas = await _loop.InvokeAsync(
-            () => Task.WhenAll(_replicas.ConvertAll(replica => replica.Close("the node is stopping"))))
-            .ConfigureAwait(false);
-        await replicas.ConfigureAwait(false);
+        var late = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var limit = new LoopTimer(late.SetResult);
+        Task replicas = await _loop.InvokeAsync(() =>
+        {
+            _loop.Schedule(limit, LocalReplica.CloseLimit);
+            return Task.WhenAll(_replicas.ConvertAll(replica => replica.Close("the node is stopping")));
+        }).ConfigureAwait(false);
+        _ = await Task.WhenAny(replicas, late.Task).ConfigureAwait(false);
         await _loop.InvokeAsync(() =>
         {
             _timer.Cancel();
-            _replicas.ForEach(replica => replica.Free());
+            limit.Cancel();
+            _replicas.FindAll(replica => replica.Replica.IsClosed).ForEach(replica => replica.Free());
             _replicas.Clear(); // A connection that comes this late ticks alone until it is closed.
         }).ConfigureAwait(false);
     }
@@ -177,7 +189,8 @@ public sealed class ReplicaServer : ISessionHost
         List<(ReplicaPeer Peer, Task Run)> peers = _peers.FindAll(peer => peer.Peer.Replica == replica);
         peers.ForEach(peer =>
             peer.Peer.Session.Close(CloseReason.UnknownReplica, "the replica is not on this node any more"));
-        return Task.WhenAll([replica.Close("it was removed"), .. peers.ConvertAll(peer => peer.Run)]);
+        Task closed = replica.Close("it was removed", isRemoved: true);
+        return Task.WhenAll([closed, .. peers.ConvertAll(peer => peer.Run)]);
     }
 
     private Task EndSessions()

@@ -212,12 +212,17 @@ public sealed class ServedReplica : IReplicaOwner
             (Replica.Driver.Machine.HasIntents && now - _eventAt < ClearsIntentsNs);
     }
 
-    internal Task Close(string why)
+    /// <param name="isRemoved">Whether its files are given up, and so need not be closed in order.</param>
+    internal Task Close(string why, bool isRemoved = false)
     {
         Turn.Begin();
-        Replica.IsHeld = true;
         Task closed = Replica.Closed;
-        Replica.Lose(hasFailed: false, why);
+        if (isRemoved)
+        {
+            Replica.Lose(hasFailed: false, why);
+        }
+
+        Replica.Close(why);
         Turn.End();
         return closed;
     }

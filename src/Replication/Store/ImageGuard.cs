@@ -41,6 +41,7 @@ internal sealed class ImageGuard
     private ImageStamp? _stored;
     private ImageSample _sample;
     private long _searchFrom;
+    private ulong _copiedAtRecord;
 
     public ImageGuard(IStampedImage image)
     {
@@ -54,6 +55,7 @@ internal sealed class ImageGuard
     private ImageStamp Recorded => _image.Found with
     {
         Sample = _sample, WasShort = _stored?.WasShort == true, WasEmptied = _stored?.WasEmptied == true,
+        CopiedAtRecord = _copiedAtRecord,
     };
 
     /// <summary>Refuses an image that is not the one which the metadata describes.</summary>
@@ -80,6 +82,21 @@ internal sealed class ImageGuard
         }
 
         RefuseEmptied(state, live);
+    }
+
+    /// <summary>Verifies the image of a replica that is to be used, and stamps it.</summary>
+    /// <param name="live">Its live page, if that is trusted.</param>
+    /// <returns>The replica, as a copy unless its files were last opened or accepted.</returns>
+    /// <exception cref="ReplicaStoreException">Gives the problem and the remedy.</exception>
+    public OpenedReplica Admit(OpenedReplica opened, LivePage<MappedLiveMemory>? live)
+    {
+        Verify(opened.State, live);
+        ulong lastRecord = opened.Position.LastRecord;
+        bool isCopy = _stored is { } stored &&
+            (stored.IsOtherImageIn(_image.Found) || stored.CopiedAtRecord == lastRecord);
+        _copiedAtRecord = isCopy ? lastRecord : 0;
+        Stamp();
+        return isCopy ? opened.AsCopy() : opened;
     }
 
     /// <summary>The image is too short. It stays refused if somebody makes it longer again.</summary>
@@ -116,7 +133,7 @@ internal sealed class ImageGuard
     /// <summary>Records the files that are there now, with the sample.</summary>
     public void Stamp()
     {
-        ImageStamp stamp = _image.Found with { Sample = _sample };
+        ImageStamp stamp = _image.Found with { Sample = _sample, CopiedAtRecord = _copiedAtRecord };
         if (_stored != stamp)
         {
             _image.Store(stamp, isDurable: false);

@@ -40,6 +40,12 @@ internal readonly record struct ImageStamp(Incarnation Incarnation, FileIdentity
     /// <summary>Whether the image was seen emptied while the replica was open.</summary>
     public bool WasEmptied { get; init; }
 
+    /// <summary>
+    /// The ring's last record when these files were found to be copies; 0 if they were not. The record after
+    /// it takes that finding over.
+    /// </summary>
+    public ulong CopiedAtRecord { get; init; }
+
     private static ReadOnlySpan<byte> Magic => "UBLKIMG1"u8;
 
     /// <summary>Reads a stamp; null if the block holds none, or one of another incarnation.</summary>
@@ -51,11 +57,17 @@ internal readonly record struct ImageStamp(Incarnation Incarnation, FileIdentity
                 WasShort = (block[8] & 1) != 0,
                 WasReplaced = (block[8] & 2) != 0,
                 WasEmptied = (block[8] & 4) != 0,
+                CopiedAtRecord = BinaryPrimitives.ReadUInt64LittleEndian(block[80..]),
                 Sample = new ImageSample(
                     BinaryPrimitives.ReadInt64LittleEndian(block[64..]),
                     BinaryPrimitives.ReadUInt64LittleEndian(block[72..])),
             }
             : null;
+
+    /// <summary>Whether the image is another file than the one that was stamped.</summary>
+    /// <param name="found">The stamp of the files that are there now.</param>
+    public bool IsOtherImageIn(ImageStamp found) =>
+        found.Image != Image && found.Image != default && Image != default;
 
     /// <summary>
     /// Whether another file has taken the image's place. If the metadata file is another one too, the replica
@@ -63,8 +75,7 @@ internal readonly record struct ImageStamp(Incarnation Incarnation, FileIdentity
     /// </summary>
     /// <param name="found">The stamp of the files that are there now.</param>
     public bool IsReplacedIn(ImageStamp found) =>
-        found.Image != Image && found.Image != default && Image != default &&
-        (found.Metadata == Metadata || WasReplaced);
+        IsOtherImageIn(found) && (found.Metadata == Metadata || WasReplaced);
 
     public void Encode(Span<byte> block)
     {
@@ -75,6 +86,7 @@ internal readonly record struct ImageStamp(Incarnation Incarnation, FileIdentity
         Write(block[32..], Metadata.Inode, (ulong)Metadata.BirthNs);
         Write(block[48..], Image.Inode, (ulong)Image.BirthNs);
         Write(block[64..], (ulong)Sample.OffsetBytes, Sample.Version);
+        BinaryPrimitives.WriteUInt64LittleEndian(block[80..], CopiedAtRecord);
         BinaryPrimitives.WriteUInt32LittleEndian(block[CrcAt..], CrcOf(block));
     }
 

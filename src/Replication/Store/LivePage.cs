@@ -6,7 +6,7 @@ namespace Ublk.Replication.Store;
 /// <summary>Whether a live page can be trusted.</summary>
 public enum LivePageTrust : byte
 {
-    /// <summary>It belongs to this replica and this boot, so it is exact.</summary>
+    /// <summary>It belongs to this replica, this boot and this mounting, so it is exact.</summary>
     Trusted,
     /// <summary>There is none, or it was never completed.</summary>
     Absent,
@@ -18,6 +18,11 @@ public enum LivePageTrust : byte
     OtherBoot,
     /// <summary>The image's backing device has changed since: unsynced data may be gone.</summary>
     OtherBacking,
+    /// <summary>
+    /// The image's filesystem was mounted again, or was seen failing or missing: unsynced data may be gone.
+    /// What the page says of durable records still holds.
+    /// </summary>
+    OtherMounting,
 }
 
 /// <summary>What a live page says of the operations that were applied.</summary>
@@ -50,6 +55,7 @@ public readonly record struct LiveOperation(
 ///     80  8  condition (1 voided, 2 failed), a mirror of the ring's
 ///     88  8  progress area in use, 0 or 1
 ///     96  8  highest sequence known to be durable here and on W replicas; 0 from programs up to 0.3
+///    104  8  mounting of the image's filesystem; 0 if unknown, all ones after its disk was seen failing
 ///   4096     progress area 0
 /// 204800     progress area 1
 /// 405504 8n  version of each region
@@ -115,6 +121,13 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
         set => _memory.Store(LivePageLayout.ClearableAt, value);
     }
 
+    /// <summary>The mounting in which its writes were applied; 0 from programs up to 0.4.</summary>
+    public ulong Mounting
+    {
+        get => _memory.Load(LivePageLayout.MountingAt);
+        set => _memory.Store(LivePageLayout.MountingAt, value);
+    }
+
     /// <summary>A, and the epoch of its history.</summary>
     public HistoryPoint Applied => new(_memory.Load(_area), _memory.Load(_area + LivePageLayout.AppliedAt));
 
@@ -142,8 +155,13 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
             return LivePageTrust.OtherBoot;
         }
 
-        return _memory.Load(LivePageLayout.BackingAt) == boot.Backing
-            ? LivePageTrust.Trusted : LivePageTrust.OtherBacking;
+        if (_memory.Load(LivePageLayout.BackingAt) != boot.Backing)
+        {
+            return LivePageTrust.OtherBacking;
+        }
+
+        bool isSameMounting = Mounting == 0 || Mounting == boot.Mounting;
+        return isSameMounting ? LivePageTrust.Trusted : LivePageTrust.OtherMounting;
     }
 
     /// <summary>Makes a new page, with what is known from the ring.</summary>
@@ -178,6 +196,7 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
         StoreBits(LivePageLayout.IncarnationAt, incarnation.Value);
         StoreBits(LivePageLayout.BootAt, BitsOf(boot.Boot));
         _memory.Store(LivePageLayout.BackingAt, boot.Backing);
+        Mounting = boot.Mounting;
         _memory.Store(LivePageLayout.RegionsAt, (ulong)state.Versions.Regions);
         LastRecord = lastRecord;
         Condition = state.Condition;
@@ -188,8 +207,8 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
         {
             (int first, int count) = state.Intents.OfRegion(region);
             hot = hot < first ? state.Intents.NextIn(first) : hot;
-            bool isHot = hot < first + count;
-            SetVersion(region, isHot ? RegionVersions.Unknown : state.Versions[region]);
+            bool isKnown = hot >= first + count || state.Boot.IsClosed;
+            SetVersion(region, isKnown ? state.Versions[region] : RegionVersions.Unknown);
         }
     }
 
@@ -338,6 +357,7 @@ public static class LivePageLayout
     internal const long ConditionAt = 80;
     internal const long AreaAt = 88;
     internal const long ClearableAt = 96;
+    internal const long MountingAt = 104;
     internal const long FirstAreaAt = 4096;
     internal const long SecondAreaAt = FirstAreaAt + AreaBytes;
     internal const long VersionsAt = SecondAreaAt + AreaBytes;

@@ -1,5 +1,6 @@
 using Ublk.Uring.Native;
 using Ublk.Wire.Blocks;
+using Ublk.Wire.Ids;
 
 namespace Ublk.Replication.Store;
 
@@ -63,6 +64,26 @@ public sealed class ReplicaLiveFile : IDisposable
     /// <summary>Removes the page, as a reboot does.</summary>
     /// <param name="image">Path of an image that has a live page.</param>
     public static void Forget(string image) => File.Delete(TargetOf(ReplicaFormat.LivePath(image)));
+
+    /// <summary>The file of a replica's page in the directory for live pages.</summary>
+    public static string PathIn(string directory, Incarnation incarnation) =>
+        Path.Combine(Path.GetFullPath(directory), incarnation + StoreFormat.LiveEnding);
+
+    /// <summary>
+    /// Makes the next opening distrust a replica's page, if it has one. The page may be in use, and the
+    /// replica's disk is not touched.
+    /// </summary>
+    public static void Distrust(string directory, Incarnation incarnation)
+    {
+        Span<byte> noMounting = stackalloc byte[sizeof(ulong)];
+        noMounting.Fill(byte.MaxValue);
+        _ = FileHandle.TryOpen(
+            PathIn(directory, incarnation), FileAccess.ReadWrite, OpenOptions.None, out FileHandle? file);
+        using (file)
+        {
+            _ = file?.WriteAt(noMounting, LivePageLayout.MountingAt);
+        }
+    }
 
     /// <summary>
     /// Makes room for a volume that is about to grow: after the image was extended, before the ring has the

@@ -26,8 +26,8 @@ public sealed record OpenedReplica
     public required IReadOnlyList<LiveOperation> OutOfOrder { get; init; }
 
     /// <summary>
-    /// Memory was lost with intents pending: the condition Voided must be durable before anything is
-    /// answered.
+    /// Memory was lost with intents pending, or the files are copies: the condition Voided must be durable
+    /// before anything is answered.
     /// </summary>
     public required bool MustBeVoided { get; init; }
 
@@ -36,6 +36,9 @@ public sealed record OpenedReplica
     /// anything is answered.
     /// </summary>
     public bool HasFailed { get; init; }
+
+    /// <summary>Whether its files are copies of those that were opened last.</summary>
+    public bool IsCopy { get; init; }
 
     /// <summary>Problems to report that do not prevent using the replica.</summary>
     public required IReadOnlyList<StoreFinding> Findings { get; init; }
@@ -46,6 +49,14 @@ public sealed record OpenedReplica
     /// <summary>The page in a live file, if it can be trusted.</summary>
     internal LivePage<MappedLiveMemory>? Trusted(ReplicaLiveFile? live) =>
         Trust == LivePageTrust.Trusted ? live?.Page : null;
+
+    /// <summary>
+    /// The replica as a copy, whose metadata may vouch for writes that its image lacks (rule 31). That
+    /// changes nothing for one that has no data, or no other replica to be compared with.
+    /// </summary>
+    internal OpenedReplica AsCopy() =>
+        State.History.Points.IsEmpty || State.Configuration is { Members.Length: 1, OldMembers.IsEmpty: true }
+            ? this : this with { IsCopy = true, MustBeVoided = true };
 }
 
 /// <summary>Reads and validates replicas, on the caller's thread.</summary>
@@ -117,18 +128,6 @@ public static class ReplicaStore
         guard.Stamp();
     }
 
-    /// <summary>Whether an image is another file than the one that was last opened or accepted.</summary>
-    public static bool IsCopy(string image)
-    {
-        if (TryReadSuperblock(image) is not { } superblock)
-        {
-            return false;
-        }
-
-        using var stamped = new StampedImage(image, superblock.Identity.Incarnation, FileAccess.Read);
-        return stamped.Load() is { } stored && stored.Image != stamped.Found.Image;
-    }
-
     /// <summary>The replica's superblock; null if it cannot be read.</summary>
     public static Superblock? TryReadSuperblock(string image)
     {
@@ -146,7 +145,8 @@ public static class ReplicaStore
     /// <summary>
     /// What a replica may claim, and whether it must be voided. After a process crash the live page is exact
     /// if it has the last history; if only the ring has that history, the claim is its floor. After anything
-    /// else the claim is D, and if intents are pending, acknowledged operations may be lost.
+    /// else the claim is D. If intents are pending then, and the replica was not closed in order,
+    /// acknowledged operations may be lost.
     /// </summary>
     /// <param name="trust">Whether the live page can be trusted.</param>
     /// <param name="live">The live page's content.</param>
@@ -155,7 +155,7 @@ public static class ReplicaStore
     {
         if (trust != LivePageTrust.Trusted)
         {
-            bool isVoid = state.Intents.Count > 0;
+            bool isVoid = state.Intents.Count > 0 && !state.Boot.IsClosed;
             return (new LiveProgress(state.Durable, []), isVoid);
         }
 
@@ -168,6 +168,10 @@ public static class ReplicaStore
         return (isOfHistory ? live : new LiveProgress(state.AppliedFloor, []), false);
     }
 
+    /// <summary>Whether the ring must have the records and the epoch that a live page names.</summary>
+    internal static bool KnowsRecords(LivePageTrust trust) =>
+        trust is LivePageTrust.Trusted or LivePageTrust.OtherMounting;
+
     private static OpenedReplica Read(
         string image, FileHandle file, Superblock superblock, BootEntry boot, List<StoreFinding> findings,
         bool readsAll)
@@ -176,7 +180,7 @@ public static class ReplicaStore
         Incarnation incarnation = superblock.Identity.Incarnation;
         int regions = MetadataState.RegionsOf(superblock.SizeBytes);
         LivePageTrust trust = live?.Page.TrustOf(incarnation, boot, regions) ?? LivePageTrust.Absent;
-        ulong liveRecord = trust == LivePageTrust.Trusted ? live!.Page.LastRecord : 0;
+        ulong liveRecord = KnowsRecords(trust) ? live!.Page.LastRecord : 0;
         RingLayout layout = superblock.Layout;
         using LongRingReader? pieces = layout.IsLong
             ? new LongRingReader(ReplicaFormat.MetadataPath(image), file, layout) : null;
@@ -191,7 +195,8 @@ public static class ReplicaStore
 
         // The volume may have grown since its format.
         trust = live?.Page.TrustOf(incarnation, boot, state.Versions.Regions) ?? LivePageTrust.Absent;
-        if (trust == LivePageTrust.Trusted && state.Boot != boot && state.Boot != default)
+        bool wasElsewhere = (state.Boot.Boot, state.Boot.Backing) != (boot.Boot, boot.Backing);
+        if (KnowsRecords(trust) && wasElsewhere && state.Boot != default)
         {
             // The disk has been in another host since, whose writes this page does not know.
             trust = LivePageTrust.OtherBoot;

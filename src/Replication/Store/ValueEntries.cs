@@ -267,7 +267,8 @@ public readonly record struct SizeEntry(long Bytes) : IMetadataEntry
 /// The boot in which the replica was last opened. Also kept here because the live page may be lost: with
 /// another boot id and intents pending, the replica is voided.
 /// <code>
-///  0  2  type 10;  2  2  length 32;  4  4  zero
+///  0  2  type 10;  2  2  length 32
+///  4  4  1 closed in order, 2 a copy; programs up to 0.4 ignore this field, and write zero
 ///  8 16  boot id
 /// 24  8  instance of the backing device
 /// </code>
@@ -275,6 +276,20 @@ public readonly record struct SizeEntry(long Bytes) : IMetadataEntry
 /// <param name="Backing">Number that changes when the image's backing device changes.</param>
 public readonly record struct BootEntry(Guid Boot, ulong Backing) : IMetadataEntry
 {
+    private const uint ClosedFlag = 1, CopyFlag = 2;
+
+    /// <summary>The mounting of the image's filesystem; 0 if unknown. Only the live page stores it.</summary>
+    public ulong Mounting { get; init; }
+
+    /// <summary>
+    /// Whether the replica was closed in order since, so that D and the recorded versions are exact. Every
+    /// release replaces this entry when it opens the replica, before it changes anything.
+    /// </summary>
+    public bool IsClosed { get; init; }
+
+    /// <summary>Whether the replica's files are copies that no writer has compared with others yet.</summary>
+    public bool IsCopy { get; init; }
+
     /// <inheritdoc/>
     public EntryRoom Room => EntryRoom.Reserved;
 
@@ -284,12 +299,16 @@ public readonly record struct BootEntry(Guid Boot, ulong Backing) : IMetadataEnt
     /// <inheritdoc/>
     public void Encode(Span<byte> bytes)
     {
-        bytes.PutHead(MetadataEntryType.Boot);
+        bytes.PutHead(MetadataEntryType.Boot, (IsClosed ? ClosedFlag : 0) | (IsCopy ? CopyFlag : 0));
         bytes.PutId(8, Boot);
         bytes.PutU64(24, Backing);
     }
 
-    internal static BootEntry Decode(ReadOnlySpan<byte> bytes) => new(bytes.Id(8), bytes.U64(24));
+    internal static BootEntry Decode(ReadOnlySpan<byte> bytes) => new(bytes.Id(8), bytes.U64(24))
+    {
+        IsClosed = (bytes.U32(4) & ClosedFlag) != 0,
+        IsCopy = (bytes.U32(4) & CopyFlag) != 0,
+    };
 }
 
 /// <summary>

@@ -348,6 +348,18 @@ internal enum Mistake
     ImageNotChecked,
     /// <summary>A sample counts although its region has changed. Breaks the image's stamp.</summary>
     OldSampleTrusted,
+    /// <summary>The live page outlives a failure of its filesystem. Breaks rule 29.</summary>
+    PageOfAnotherMounting,
+    /// <summary>A close is recorded as exact although nothing was synced. Breaks rule 30.</summary>
+    ClosedWithoutSync,
+    /// <summary>A close does not record the versions of hot regions. Breaks rule 30.</summary>
+    ClosedWithoutVersions,
+    /// <summary>The record of a close still counts after the next opening. Breaks rule 30.</summary>
+    CloseOutlivesOpening,
+    /// <summary>A copy with the highest claim is the source of all regions. Breaks rule 31.</summary>
+    CopyIsSource,
+    /// <summary>Only the hot regions of a copy are compared. Breaks rule 31.</summary>
+    CopyNotCompared,
     /// <summary>Writes after a cut reach the image before it is reached. Breaks section 11.</summary>
     CutWithoutPause,
     /// <summary>A cut lies before writes that may be in the image already. Breaks section 11.</summary>

@@ -139,6 +139,10 @@ internal sealed partial class ClusterHistory
             host.LoseImage(how);
             _lostImage = null;
         }
+        else if (_options.HasRemounts && !_isCalm && _random.Chance(100))
+        {
+            CopyFiles(host.Place);
+        }
 
         host.Open();
         if (host.Damage is { } damage)

@@ -45,10 +45,14 @@ internal sealed partial class ClusterHistory
                 Stop(node, losesPower: false);
                 break;
             case FaultKind.LosePower:
-                Stop(node, losesPower: true);
+                CutPower(node, DrawFormOfPowerCut());
                 break;
-            case FaultKind.KillEverywhere or FaultKind.LosePowerEverywhere:
-                Array.ForEach(_nodes, one => Stop(one.Index, kind == FaultKind.LosePowerEverywhere));
+            case FaultKind.KillEverywhere:
+                Array.ForEach(_nodes, one => Stop(one.Index, losesPower: false));
+                break;
+            case FaultKind.LosePowerEverywhere:
+                PowerCut form = DrawFormOfPowerCut();
+                Array.ForEach(_nodes, one => CutPower(one.Index, form));
                 break;
             case FaultKind.Freeze:
                 _nodes[node].Freeze();
@@ -140,7 +144,7 @@ internal sealed partial class ClusterHistory
 
     private void Later(Action mend) => _world.Clock.After(_random.Below(5 * _options.OutageNs), mend);
 
-    private void Stop(int index, bool losesPower)
+    private void Stop(int index, bool losesPower, bool losesNothing = false)
     {
         SimulatedNode node = _nodes[index];
         if (!node.IsRunning && !losesPower || !node.IsPowered)
@@ -151,7 +155,7 @@ internal sealed partial class ClusterHistory
         if (losesPower)
         {
             node.LosePower();
-            if (_hostOn[index] is { } host)
+            if (_hostOn[index] is { } host && !losesNothing)
             {
                 _world.Lost(host.Place);
             }
@@ -231,6 +235,11 @@ internal sealed partial class ClusterHistory
         for (int i = 0; i < _nodes.Length; i++)
         {
             _nodes[i].Thaw();
+            if (_hostOn[i] is { IsClosing: true })
+            {
+                Stop(i, losesPower: false);
+            }
+
             Start(i);
         }
 

@@ -93,6 +93,7 @@ internal sealed partial class ClusterHistory
                 history._hosts.Sum(host => host.Ring.MovesCutOff), history._world.Backlogs)
             {
                 HolesSkipped = history._world.HolesSkipped,
+                ExactReboots = history.ExactReboots,
                 SparingJoins = history._hosts.Sum(host => host.Watch.SparingJoins),
                 StartsAfterOutage = history._hosts.Sum(host => host.Watch.StartsAfterOutage),
             };

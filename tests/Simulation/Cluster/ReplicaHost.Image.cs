@@ -57,19 +57,18 @@ internal sealed partial class ReplicaHost
         return isHole;
     }
 
-    // Returns why the image is refused, or null.
-    private string? VerifyImage(MetadataState state, LivePage<MappedLiveMemory>? trusted)
+    // Returns null if the image is refused.
+    private OpenedReplica? Admit(OpenedReplica opened, LivePage<MappedLiveMemory> page)
     {
         try
         {
             _guard = new ImageGuard(_stamp);
-            _guard.Verify(state, trusted);
-            _guard.Stamp();
-            return null;
+            return _guard.Admit(opened, opened.Trust == LivePageTrust.Trusted ? page : null);
         }
         catch (ReplicaStoreException refusal)
         {
-            return refusal.Message;
+            Damage = refusal.Message;
+            return null;
         }
     }
 

@@ -135,12 +135,12 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
         // The memory of the former process has gone with it.
         _answers.ForEach(buffer => _world.Memory.Return(buffer));
         _answers.Clear();
-        var boot = new BootEntry(_node.BootId, 0);
+        var boot = new BootEntry(_node.BootId, 0) { Mounting = _mounting };
         LivePage<MappedLiveMemory> page = _live.Open();
         Incarnation incarnation = _superblock.Identity.Incarnation;
         int regions = MetadataState.RegionsOf(_superblock.SizeBytes);
         LivePageTrust trust = page.TrustOf(incarnation, boot, regions);
-        ulong liveRecord = trust == LivePageTrust.Trusted ? page.LastRecord : 0;
+        ulong liveRecord = ReplicaStore.KnowsRecords(trust) ? page.LastRecord : 0;
         _metadata.SyncName();
         var found = MetadataRecovery.Run(_metadata, _metadata.Layout, _superblock.SizeBytes, liveRecord);
         Damage = found.State is null ? found.Text : null;
@@ -151,13 +151,9 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
 
         // It may have grown since its format.
         trust = page.TrustOf(incarnation, boot, state.Versions.Regions);
-        if ((Damage = VerifyImage(state, trust == LivePageTrust.Trusted ? page : null)) is not null)
-        {
-            return;
-        }
-
         (LiveProgress claim, bool mustBeVoided) = ReplicaStore.ClaimOf(state, trust, page.Progress());
-        var opened = new OpenedReplica
+        CheckReturn(mustBeVoided);
+        var loaded = new OpenedReplica
         {
             Superblock = _superblock with { RingRecords = _metadata.Layout.Records },
             State = state,
@@ -169,6 +165,11 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
             HasFailed = claim.HasFailed,
             Findings = found.Findings,
         };
+        if (Admit(loaded, page) is not { } opened)
+        {
+            return;
+        }
+
         // Corruption is undetectable in blocks whose checksums are no longer known.
         _state = state;
         Image.Mend(at => IsHot(at) || IsUnknownOnDisk(at));
@@ -256,7 +257,12 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     public void OnMessage(SessionEnd session, in MessageHead head, in IoBuffer payload)
     {
         int number = NumberOf(session);
-        if (Machine is null || number == 0)
+        if (IsClosing && number != 0)
+        {
+            ((IReplicaEffects)this).Close(number, CloseReason.Shutdown, "the node is stopping");
+        }
+
+        if (Machine is null || number == 0 || IsClosing)
         {
             _world.Memory.Return(payload);
             return;

@@ -109,6 +109,11 @@ public sealed class ClusterHistoryTests : IDisposable
     }
 
     [Fact]
+    public void HistoriesRebootInOrder() => Assert.Contains(
+        Enumerable.Range(2_000_001, 60),
+        seed => SimulatedHistory.Run(HistoryKind.Mixed, (ulong)seed, _pools).ExactReboots > 0);
+
+    [Fact]
     public void OneSeedIsOneHistory()
     {
         using var others = new WorldPools();

@@ -92,6 +92,13 @@ public sealed class MistakeTests : IDisposable
     public void AnImageThatIsNotCheckedIsSeen() =>
         Assert.NotEqual(0ul, _search.Find(Mistake.ImageNotChecked, Seeds, first: 1_000_001).Seed);
 
+    // Only seeds above two million fail filesystems, and reboot in order.
+    [Theory]
+    [InlineData(nameof(Mistake.PageOfAnotherMounting))]
+    [InlineData(nameof(Mistake.ClosedWithoutSync))]
+    public void AMistakeAboutRemountsIsSeen(string mistake) =>
+        Assert.NotEqual(0ul, _search.Find(Enum.Parse<Mistake>(mistake), 5 * Seeds, first: 2_000_001).Seed);
+
     [Fact]
     public void NoMistakeIsMadeUnlessOneIsAskedFor() => Assert.Equal(Mistake.None, Mistakes.Made);
 }

@@ -164,6 +164,12 @@ public sealed partial class ScheduleTests : IDisposable
         new("rule 27", AnOutageIsComparedWhileServed) { World = s_staysHot },
         new("rule 27", FollowersOutliveAVoidedLeader) { World = s_staysHot },
         new("rule 27", ASecondOutageNeedsNoMoreReplicas) { World = s_staysHot },
+        new("rule 29", AFailedFilesystemTakesTheLivePage),
+        new("rule 30", AnOrderlyRebootLosesNothing),
+        new("rule 30", AnOrderlyRebootKeepsVersions),
+        new("rule 30", AnOpeningEndsTheExactClose),
+        new("rule 31", ACopyIsNoSourceOfWhatOthersHave),
+        new("rule 31", ACopyThatJoinsIsCompared),
         new("rule 1", ARejoinedFollowerSharesNoOutage) { World = s_staysHot },
         new("section 6", ADroppedWriteLeavesNoVersion),
         new("section 7", ALateReplicaWithNoSourceForcesANewEpoch),
@@ -259,6 +265,12 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(AVoidedReplicaIsNotEnough), nameof(Mistake.NotVoided))]
     [InlineData(nameof(AVoidedReplicaIsNotEnough), nameof(Mistake.VoidedClaimsCount))]
     [InlineData(nameof(AVoidedReplicaIsNotEnough), nameof(Mistake.PageOfAnotherBoot))]
+    [InlineData(nameof(AFailedFilesystemTakesTheLivePage), nameof(Mistake.PageOfAnotherMounting))]
+    [InlineData(nameof(AnOrderlyRebootLosesNothing), nameof(Mistake.ClosedWithoutSync))]
+    [InlineData(nameof(AnOrderlyRebootKeepsVersions), nameof(Mistake.ClosedWithoutVersions))]
+    [InlineData(nameof(AnOpeningEndsTheExactClose), nameof(Mistake.CloseOutlivesOpening))]
+    [InlineData(nameof(ACopyIsNoSourceOfWhatOthersHave), nameof(Mistake.CopyIsSource))]
+    [InlineData(nameof(ACopyThatJoinsIsCompared), nameof(Mistake.CopyNotCompared))]
     [InlineData(nameof(ALostClaimIsNotTheHighest), nameof(Mistake.AppliedClaimedAfterPowerLoss))]
     [InlineData(nameof(AReplicaThatForgetsAWriteIsVoided), nameof(Mistake.JoinForgetsOutOfOrder))]
     [InlineData(nameof(ALateReplicaThatForgetsIsVoided), nameof(Mistake.JoinForgetsOutOfOrder))]

@@ -47,11 +47,18 @@ internal sealed class SimulatedStamp : IStampedImage, INodeWatcher
         Found = how == ImageLoss.Swapped ? Found with { Image = new FileIdentity(2, 2) } : Found;
     }
 
+    /// <summary>Gives the image and the metadata file new identities, as a copy of both does.</summary>
+    public void Copy()
+    {
+        long birth = Found.Metadata.BirthNs + 1;
+        Found = Found with { Metadata = new FileIdentity(3, birth), Image = new FileIdentity(4, birth) };
+    }
+
     public ImageStamp? Load() => _stored;
 
-    // The first stamp becomes durable with the first record of the metadata.
+    // The first stamp of these files becomes durable with the next record of the metadata.
     public void Store(ImageStamp stamp, bool isDurable) =>
-        (_stored, _durable) = (stamp, isDurable ? stamp : _durable ?? stamp);
+        (_stored, _durable) = (stamp, isDurable || _durable?.Metadata != stamp.Metadata ? stamp : _durable);
 
     public long NextData(long offsetBytes) => _image.NextData(offsetBytes);
 

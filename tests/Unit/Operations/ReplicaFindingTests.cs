@@ -130,6 +130,7 @@ public sealed class ReplicaFindingTests
         volume.Peers.Settle();
         foreach (int place in places)
         {
+            volume.Peers.Nodes[place].RemoveReplica(); // A stop alone would close it in order.
             volume.Peers.Nodes[place].Stop();
             volume.Peers.Nodes[place].LoseMemory();
         }

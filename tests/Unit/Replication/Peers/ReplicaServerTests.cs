@@ -1,4 +1,5 @@
 using Microsoft.AspNetCore.Connections;
+using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
@@ -51,6 +52,18 @@ public sealed class ReplicaServerTests : IDisposable
         Assert.False(closed.IsCompleted);
         _world.Run(closed);
         Assert.True(served.Replica is { IsBusy: false, Driver: null });
+    }
+
+    [Fact]
+    public void AStopDoesNotWaitForADiskThatHangs()
+    {
+        PeerNode node = _world.Nodes[0];
+        _world.Attach();
+        _world.Until(() => _world.TryWrite());
+        _world.Settle();
+        node.Served.Impair(new DiskImpairment(TimeSpan.FromDays(1), error: 0, deadlineNs: long.MaxValue));
+        node.Stop();
+        Assert.False(ReplicaStore.Inspect(node.Image, boot: default).State.Boot.IsClosed);
     }
 
     [Fact]

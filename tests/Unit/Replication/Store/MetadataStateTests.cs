@@ -19,6 +19,7 @@ public sealed class MetadataStateTests
     public static TheoryData<string, byte[]> Golden()
     {
         var boot = new Guid("a1a2a3a4-0000-0000-0000-0000000000af");
+        var closed = new BootEntry(boot, 11) { IsClosed = true };
         var incarnation = new Incarnation(new UInt128(0xA1A2_A3A4_0000_0000, 0xAF));
         var member = new ReplicaMember(new ReplicaId(0xB100_00BF), incarnation);
         ReplicaMember[] one = [member], two = [member, new ReplicaMember(new ReplicaId(5), incarnation)];
@@ -51,6 +52,7 @@ public sealed class MetadataStateTests
             { "08000800 D0070000", EntryMaker.Bytes(new LongestLeaseEntry(2000)) },
             { "09001000 00000000 0000008002000000", EntryMaker.Bytes(new SizeEntry(10L << 30)) },
             { $"0A002000 00000000 {Id} 0B00000000000000", EntryMaker.Bytes(new BootEntry(boot, 11)) },
+            { $"0A002000 01000000 {Id} 0B00000000000000", EntryMaker.Bytes(closed) },
             {
                 $"0B002000 01000000 {Point} 0C00000000000000",
                 EntryMaker.Bytes(new ResyncCursorEntry(1, point, 12))
