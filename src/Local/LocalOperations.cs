@@ -72,9 +72,22 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
                 $"device {deviceId} was not made by this program; use --force to remove it anyway");
         }
 
-        UblkSupport.Stop(driver, deviceId, force);
-        // A running server removes the device itself when its last tag completes.
         bool hasServer = info.State == UblkDeviceState.Live; // In another PID namespace it has no PID.
+        string? volume = run.Devices.VolumeOf(deviceId);
+        if (volume is not null && hasServer && !force)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"device {deviceId} belongs to volume {volume}, which the daemon serves",
+                $"run 'qublk volume detach {volume}', or use --force to remove only its device");
+        }
+
+        UblkSupport.Stop(driver, deviceId, force);
+        if (volume is not null)
+        {
+            DeviceLink.Remove(run.Devices.LinkOf(volume), KernelUblkDriver.BlockPath(deviceId));
+        }
+
+        // A running server removes the device itself when its last tag completes.
         if (!hasServer || !await IsGoneAsync(deviceId))
         {
             int result = UblkSupport.Delete(driver, deviceId);
@@ -86,7 +99,11 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
             _ = await IsGoneAsync(deviceId);
         }
 
-        run.Remove(deviceId);
+        // Another server may have got the number meanwhile.
+        if (driver.GetInfo(deviceId, out info) < 0 || info.State == UblkDeviceState.Dead)
+        {
+            run.Remove(deviceId);
+        }
     }
 
     /// <summary>Changes the size of a device and of what is behind it: a file, or a mirror.</summary>
@@ -152,6 +169,12 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
     /// <exception cref="CommandException">The device's state is unknown or does not match.</exception>
     public LocalOptions OptionsForRecovery(int deviceId, IReadOnlyList<string> images)
     {
+        if (run.Devices.VolumeOf(deviceId) is { } volume)
+        {
+            throw new CommandException(ExitCode.Usage, $"device {deviceId} belongs to volume {volume}",
+                "start the daemon, which takes the device over");
+        }
+
         if (images.Count > 0)
         {
             return OptionsFor(deviceId, [.. images.Select(Path.GetFullPath)]);
@@ -168,7 +191,7 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
                 $"remove it with 'qublk local detach {deviceId}'");
     }
 
-    /// <summary>Devices of ours that wait for a server.</summary>
+    /// <summary>Devices that wait for a local server; those of volumes wait for the daemon.</summary>
     public List<int> Orphans()
     {
         var orphans = new List<int>();
@@ -176,7 +199,8 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         {
             if (driver.GetInfo(id, out UblkDeviceInfo info) == 0 &&
                 info.ServerFlags == UblkDeviceOptions.Mark &&
-                info.State is UblkDeviceState.Quiesced or UblkDeviceState.FailIo)
+                info.State is UblkDeviceState.Quiesced or UblkDeviceState.FailIo &&
+                run.Devices.VolumeOf(id) is null)
             {
                 orphans.Add(id);
             }
@@ -272,13 +296,11 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         }
     }
 
-    private async Task<bool> IsGoneAsync(int deviceId)
-    {
-        int result = await Polling.AskAsync(
-            () => driver.GetInfo(deviceId, out _), static result => result != -Errno.ENODEV,
-            s_goneLimit, time);
-        return result == -Errno.ENODEV;
-    }
+    // A stopped device never starts again, so one that is not stopped is the next with that number.
+    private Task<bool> IsGoneAsync(int deviceId) => Polling.AskAsync(
+        () => driver.GetInfo(deviceId, out UblkDeviceInfo info) is var result &&
+            (result == -Errno.ENODEV || (result == 0 && info.State != UblkDeviceState.Dead)),
+        static isGone => !isGone, s_goneLimit, time);
 
     private DeviceReport Report(in UblkDeviceInfo info, bool withCounters)
     {

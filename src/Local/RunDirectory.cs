@@ -17,7 +17,10 @@ internal sealed class RunDirectory
     {
         _path = Path.Combine(root ?? RunRoot.Path, "local");
         LiveDirectory = Path.Combine(root ?? RunRoot.Path, "live");
+        Devices = new DeviceRecords(root ?? RunRoot.Path);
     }
+
+    public DeviceRecords Devices { get; }
 
     /// <summary>The directory of the replicas' live pages.</summary>
     public string LiveDirectory { get; }
@@ -43,35 +46,22 @@ internal sealed class RunDirectory
     /// <summary>Writes the state so that a reader sees the old one or the new one, never a part.</summary>
     public void Write(LocalDeviceState state)
     {
+        if (!IsCurrent(state.DeviceId))
+        {
+            RemoveLink(state.DeviceId);
+        }
+
         WriteWhole(StatePath(state.DeviceId), state, LocalJson.Default.LocalDeviceState);
+        DeviceRecords.Bind(StatePath(state.DeviceId), state.DeviceId);
         if (state.Options.Link is { } link)
         {
             DeviceLink.Make(link, KernelUblkDriver.BlockPath(state.DeviceId));
         }
     }
 
-    /// <summary>The state of a device; null when there is none.</summary>
+    /// <summary>The state of a device; null if there is none, or only an earlier device's.</summary>
     /// <exception cref="CommandException">The file is damaged.</exception>
-    public LocalDeviceState? Read(int deviceId)
-    {
-        string path = StatePath(deviceId);
-        if (!File.Exists(path))
-        {
-            return null;
-        }
-
-        try
-        {
-            // The server may be removing the file right now, because the device has stopped.
-            return ReadIfThere(path, LocalJson.Default.LocalDeviceState);
-        }
-        catch (JsonException exception)
-        {
-            throw new CommandException(ExitCode.Failure,
-                $"{path} is damaged ({exception.Message})",
-                $"name the image: qublk local recover {deviceId} --image PATH");
-        }
-    }
+    public LocalDeviceState? Read(int deviceId) => IsCurrent(deviceId) ? ReadFile(deviceId) : null;
 
     /// <summary>Writes the status of a mirror's replicas.</summary>
     public void WriteReplicas(int deviceId, List<ReplicaLine> replicas) =>
@@ -113,7 +103,7 @@ internal sealed class RunDirectory
     /// <summary>Removes this process's files only; another device may have reused the number.</summary>
     public void RemoveOwn(int deviceId)
     {
-        if (!File.Exists(StatePath(deviceId)) || Read(deviceId)?.Server == ServerProcess.Own)
+        if (!File.Exists(StatePath(deviceId)) || ReadFile(deviceId)?.Server == ServerProcess.Own)
         {
             Remove(deviceId);
         }
@@ -127,23 +117,50 @@ internal sealed class RunDirectory
             return;
         }
 
-        if (ReadIfSound(deviceId)?.Options.Link is { } link)
-        {
-            DeviceLink.Remove(link, KernelUblkDriver.BlockPath(deviceId));
-        }
-
-        File.Delete(StatePath(deviceId));
+        RemoveLink(deviceId);
+        DeviceRecords.Delete(StatePath(deviceId));
         File.Delete(CounterPath(deviceId));
         File.Delete(ReplicasPath(deviceId));
         File.Delete(ScrubPath(deviceId));
         File.Delete(ControlPath(deviceId));
     }
 
+    private bool IsCurrent(int deviceId) => Devices.IsCurrent(StatePath(deviceId), deviceId);
+
+    private void RemoveLink(int deviceId)
+    {
+        if (ReadIfSound(deviceId)?.Options.Link is { } link)
+        {
+            DeviceLink.Remove(link, KernelUblkDriver.BlockPath(deviceId));
+        }
+    }
+
+    private LocalDeviceState? ReadFile(int deviceId)
+    {
+        string path = StatePath(deviceId);
+        if (!File.Exists(path))
+        {
+            return null;
+        }
+
+        try
+        {
+            // The server may be removing the file right now, because the device has stopped.
+            return ReadIfThere(path, LocalJson.Default.LocalDeviceState);
+        }
+        catch (JsonException exception)
+        {
+            throw new CommandException(ExitCode.Failure,
+                $"{path} is damaged ({exception.Message})",
+                $"name the image: qublk local recover {deviceId} --image PATH");
+        }
+    }
+
     private LocalDeviceState? ReadIfSound(int deviceId)
     {
         try
         {
-            return Read(deviceId);
+            return ReadFile(deviceId);
         }
         catch (CommandException)
         {
@@ -170,5 +187,5 @@ internal sealed class RunDirectory
 
     private string ReplicasPath(int deviceId) => Path.Combine(_path, $"{deviceId}.replicas");
 
-    private string StatePath(int deviceId) => Path.Combine(_path, $"{deviceId}.json");
+    private string StatePath(int deviceId) => Devices.OfLocal(deviceId);
 }

@@ -277,8 +277,8 @@ internal static class LocalCommands
     {
         var force = new Option<bool>("--force")
         {
-            Description = "Detach even if the device is in use (its users get errors) or was created " +
-                "by another program",
+            Description = "Detach even if the device is in use (its users get errors), belongs to " +
+                "a volume of the running daemon, or was created by another program",
         };
         var devices = new Argument<string[]>("DEVICE")
         {

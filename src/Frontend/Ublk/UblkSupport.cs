@@ -89,9 +89,6 @@ public static class UblkSupport
         return result < 0 ? throw UblkException.ForCommand($"inspect device {deviceId}", result) : info;
     }
 
-    /// <summary>Whether there is such a device.</summary>
-    public static bool Exists(IUblkDriver driver, int deviceId) => driver.GetInfo(deviceId, out _) >= 0;
-
     /// <summary>Stops a device, whether this or another process serves it.</summary>
     /// <param name="force">Stop even while the device is open.</param>
     /// <exception cref="UblkException">Busy, or the driver does not answer.</exception>

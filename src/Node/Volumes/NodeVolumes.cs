@@ -51,6 +51,12 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     /// <returns>The metadata by which it has decided.</returns>
     public ClusterState Resume(CancellationToken ending)
     {
+        // No link may be left that would lead to the new device of another volume.
+        foreach (string name in host.Run.Volumes())
+        {
+            LeftFrontendsOf(name).ForgetDeadDevice();
+        }
+
         ClusterState state = host.Metadata.State;
         lock (_lock)
         {
@@ -130,6 +136,13 @@ internal sealed partial class NodeVolumes(VolumeServices host)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (FindOrBegin(request.Volume) is { } there)
             {
+                if (request.IsDevice && there.Frontends.DeviceEnd is { } end)
+                {
+                    throw new CommandException(ExitCode.Failure,
+                        $"volume {request.Volume} is attached, but {end.Reason}",
+                        end.AdviceFor(request.Volume));
+                }
+
                 bool isTaken = AttachmentRules.KeepsClients(request) &&
                     await TryTakeFromPartnerAsync(request.Volume, cancellationToken);
                 return isTaken || there.IsAs(request) ? await there.ReportAsync()
@@ -193,7 +206,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     /// <inheritdoc cref="VolumeFrontends.ReserveExportAsync"/>
     /// <exception cref="CommandException">The volume is not attached here.</exception>
     public Task<int> ReserveExportAsync(string volume) => (Find(volume) ?? throw new CommandException(
-        ExitCode.NotFound, $"volume {volume} is not attached here")).ReserveExportAsync();
+        ExitCode.NotFound, $"volume {volume} is not attached here")).Frontends.ReserveExportAsync();
 
     /// <summary>The status of the attachments, including those that are still starting.</summary>
     public async Task<IReadOnlyList<AttachmentReport>> ReportAsync(ReportScope? only = null)
@@ -269,6 +282,9 @@ internal sealed partial class NodeVolumes(VolumeServices host)
         }
     }
 
+    private VolumeFrontends LeftFrontendsOf(string volume) =>
+        new(host, new PeerAttachRequest { Volume = volume, IsDevice = true });
+
     private bool IsHere(VolumeRecord volume) => volume.AttachmentOn(host.Node.Value) is not null;
 
     // A host that loses its power right after an attach boots with metadata that lack the attachment. An
@@ -318,8 +334,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
         Lose(volume, why);
         try
         {
-            await new VolumeFrontends(
-                host, new PeerAttachRequest { Volume = volume, IsDevice = true }).DropAsync();
+            await LeftFrontendsOf(volume).DropAsync();
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {

@@ -298,6 +298,7 @@ internal sealed partial class ServedVolume
         bool isPending = true;
         try
         {
+            await _frontends.ReapDeviceAsync();
             if (state.Volume(Name) is { } volume)
             {
                 await _local.LimitAsync(volume.Policies.Limits);

@@ -54,6 +54,8 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
 
     public VolumeScrubber Scrubber { get; }
 
+    public VolumeFrontends Frontends => _frontends;
+
     /// <inheritdoc cref="AttachmentState.IsRecorded"/>
     public bool IsRecorded => _attachment.IsRecorded;
 
@@ -204,7 +206,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
                 PrimaryStage.Serving when areFrontendsStarting => PrimaryStage.Starting,
                 var stage => stage,
             },
-            Problem = _attachment.Loss ?? report.Problem,
+            Problem = _attachment.Loss ?? report.Problem ?? _frontends.DeviceEnd?.Reason,
             Device = _frontends.Device,
             DeviceSizeBytes = _frontends.StuckDeviceBytes,
             Nbd = _frontends.NbdUri,
@@ -217,9 +219,6 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
             FilledBytes = FilledBytes > 0 ? FilledBytes : null,
         };
     }
-
-    /// <inheritdoc cref="VolumeFrontends.ReserveExportAsync"/>
-    public Task<int> ReserveExportAsync() => _frontends.ReserveExportAsync();
 
     /// <summary>Submits a request for whole blocks, up to 1 MiB, as a frontend would.</summary>
     /// <param name="range">The caller has checked it.</param>

@@ -28,6 +28,8 @@ internal sealed class VolumeFrontends(
 
     private readonly SerialQueue _ends = new();
     private IVolumeDevice? _device;
+    private string? _devicePath;
+    private DeviceEnd? _reportedEnd;
     private NbdService? _nbd;
     private GuestSocket? _guest;
 
@@ -38,8 +40,11 @@ internal sealed class VolumeFrontends(
     public static int MaxRequests =>
         UblkVolumeDevice.Shape.RequiredTargetRequests + NbdService.TargetRequests;
 
-    /// <summary>Path of the device; null for none.</summary>
-    public string? Device { get; private set; }
+    /// <summary>Path of the device; null for none, or if it has ended.</summary>
+    public string? Device => DeviceEnd is null ? _devicePath : null;
+
+    /// <summary>Null unless the device has ended without the daemon's doing.</summary>
+    public DeviceEnd? DeviceEnd => _device?.End ?? _reportedEnd;
 
     /// <summary>The device's size, if the kernel could not grow it with the volume; otherwise null.</summary>
     public long? StuckDeviceBytes { get; private set; }
@@ -122,10 +127,38 @@ internal sealed class VolumeFrontends(
         _nbd?.Open();
     });
 
-    /// <summary>The device that an earlier daemon left; null if the kernel has none.</summary>
+    /// <summary>The device that an earlier daemon left; null if the kernel no longer has it.</summary>
     public DeviceNumber? LeftDevice() =>
         host.Run.DeviceOf(request.Volume) is { } left && DeviceOf(left.IsNbd)?.Exists(left.Number) == true
             ? left : null;
+
+    /// <summary>Removes the record and link of a left device that no longer exists.</summary>
+    public void ForgetDeadDevice()
+    {
+        // A daemon that cannot open the driver leaves an existing device to one that can.
+        if (host.Run.DeviceOf(request.Volume) is { } left &&
+            !(DeviceOf(left.IsNbd)?.Exists(left.Number) ?? File.Exists(left.Path)))
+        {
+            host.Run.ForgetDevice(request.Volume);
+        }
+    }
+
+    /// <summary>Reports once that the device has ended, and frees a removed one.</summary>
+    public async Task ReapDeviceAsync()
+    {
+        if (_reportedEnd is not null || DeviceEnd is not { } end)
+        {
+            return;
+        }
+
+        _reportedEnd = end;
+        host.Tell(request.Volume, "device-ended",
+            $"volume {request.Volume} has no working device: {end.Reason}; {end.AdviceFor(request.Volume)}");
+        if (end.IsRemoved)
+        {
+            await _ends.RunAsync(FreeRemovedDeviceAsync);
+        }
+    }
 
     /// <summary>Reserves the NBD export for its client if it has one, and returns how many it has.</summary>
     public Task<int> ReserveExportAsync() => _nbd?.ReserveAsync() ?? Task.FromResult(0);
@@ -133,7 +166,7 @@ internal sealed class VolumeFrontends(
     /// <summary>Grows the device to the volume's new size, if the kernel can.</summary>
     public async Task ResizeAsync(long sizeBytes)
     {
-        if (_device is { } device && StuckDeviceBytes is null)
+        if (_device is { End: null } device && StuckDeviceBytes is null)
         {
             StuckDeviceBytes = await device.GrowAsync(sizeBytes);
         }
@@ -178,7 +211,7 @@ internal sealed class VolumeFrontends(
         if (_device is not null)
         {
             await _device.StopAsync(isForced);
-            (_device, Device) = (null, null);
+            (_device, _devicePath) = (null, null);
             host.Run.ForgetDevice(request.Volume);
         }
 
@@ -247,7 +280,7 @@ internal sealed class VolumeFrontends(
             await nvme.StopAsync(isForced: true);
         }
 
-        (_device, Device) = (null, null);
+        (_device, _devicePath) = (null, null);
         await StopNbdAsync(LeaveLimit);
         await StopGuestAsync();
     });
@@ -306,8 +339,7 @@ internal sealed class VolumeFrontends(
             return NbdDriver.Open() is { } nbd ? new NbdVolumeDevice(nbd, host, request.Volume) : null;
         }
 
-        return host.Driver is { } ublk
-            ? new UblkVolumeDevice(ublk, host.Run.CountersOf(request.Volume), host.Time) : null;
+        return host.Driver is { } ublk ? new UblkVolumeDevice(ublk, host, request.Volume) : null;
     }
 
     private IVolumeDevice NewDevice()
@@ -339,13 +371,33 @@ internal sealed class VolumeFrontends(
         DeviceNumber? left = LeftDevice();
         IVolumeDevice device = left is null ? NewDevice() : DeviceOf(left.Value.IsNbd)!;
         DeviceNumber number = await device.StartAsync(left?.Number, loop, target, pool);
-        (_device, Device) = (device, number.Path);
+        (_device, _devicePath) = (device, number.Path);
         if (left is null && !target.Limits.HasVolatileCache)
         {
             host.Run.KeepWriteThrough(request.Volume);
         }
 
         host.Run.KeepDevice(request.Volume, number);
+    }
+
+    // The link goes first, because the kernel gives the number to the next device once this one is freed.
+    private async Task FreeRemovedDeviceAsync()
+    {
+        if (_device is not { } device)
+        {
+            return;
+        }
+
+        host.Run.ForgetDevice(request.Volume);
+        (_device, _devicePath) = (null, null);
+        try
+        {
+            await device.StopAsync(isForced: true);
+        }
+        catch (UblkException failure)
+        {
+            VolumeLog.Warned(host.Log, request.Volume, failure.Message);
+        }
     }
 
     private async Task StopGuestAsync()

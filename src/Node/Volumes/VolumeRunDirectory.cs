@@ -22,6 +22,7 @@ internal sealed class VolumeRunDirectory(string root)
 
     private readonly string _path = Path.Combine(root, "volumes");
     private readonly string _slowRestart = Path.Combine(root, Heartbeat.SlowRestartFile);
+    private readonly DeviceRecords _devices = new(root);
 
     /// <summary>The directory of the replicas' live pages.</summary>
     public string LiveDirectory { get; } = Path.Combine(root, "live");
@@ -44,8 +45,8 @@ internal sealed class VolumeRunDirectory(string root)
     /// <summary>Where the kernel's NBD client reaches a volume for which it is the device.</summary>
     public string DeviceSocketOf(string volume) => Path.GetFullPath(Path.Combine(_path, $"{volume}.dev"));
 
-    /// <summary>The path at which a volume's device is found, whatever its number.</summary>
-    public string LinkOf(string volume) => Path.Combine(root, "devices", volume);
+    /// <inheritdoc cref="DeviceRecords.LinkOf"/>
+    public string LinkOf(string volume) => _devices.LinkOf(volume);
 
     /// <summary>The page of counters of a volume's device.</summary>
     public string CountersOf(string volume) => Path.Combine(_path, $"{volume}.counters");
@@ -58,10 +59,18 @@ internal sealed class VolumeRunDirectory(string root)
     public DeviceNumber? DeviceOf(string volume) =>
         File.Exists(DevicePath(volume)) ? DeviceNumber.Parse(File.ReadAllText(DevicePath(volume))) : null;
 
+    /// <summary>Whether the ublk device with a volume's recorded number is still that volume's.</summary>
+    public bool IsUblkDeviceOf(string volume, int number) => _devices.IsCurrent(DevicePath(volume), number);
+
     /// <summary>Records which device serves a volume.</summary>
     public void KeepDevice(string volume, DeviceNumber device)
     {
         WholeFile.Write(DevicePath(volume), device.ToString());
+        if (!device.IsNbd)
+        {
+            DeviceRecords.Bind(DevicePath(volume), device.Number);
+        }
+
         DeviceLink.Make(LinkOf(volume), device.Path);
     }
 
@@ -84,7 +93,7 @@ internal sealed class VolumeRunDirectory(string root)
                 DeviceLink.Remove(LinkOf(volume), device.Path);
             }
 
-            File.Delete(DevicePath(volume));
+            DeviceRecords.Delete(DevicePath(volume));
             File.Delete(CountersOf(volume));
             File.Delete(WriteThroughPath(volume));
             File.Delete(GuestOf(volume));
@@ -205,7 +214,7 @@ internal sealed class VolumeRunDirectory(string root)
 
     private string ExclusionPath(string volume) => Path.Combine(_path, $"{volume}.exclusion");
 
-    private string DevicePath(string volume) => Path.Combine(_path, $"{volume}.device");
+    private string DevicePath(string volume) => _devices.OfVolume(volume);
 
     private string WriteThroughPath(string volume) => Path.Combine(_path, $"{volume}.write-through");
 

@@ -6,7 +6,10 @@ namespace Ublk.Node.Volumes.Devices;
 /// <summary>The block device of an attached volume. It outlives the daemon. One call at a time.</summary>
 internal interface IVolumeDevice
 {
-    /// <summary>Whether the kernel still has a device that was recorded for the volume.</summary>
+    /// <summary>Null until a started device ends without a call of this interface. Any thread.</summary>
+    DeviceEnd? End { get; }
+
+    /// <summary>Whether the recorded number still means the volume's own device.</summary>
     bool Exists(int number);
 
     /// <summary>Creates a device, or takes over the one that an earlier daemon has left.</summary>
@@ -27,6 +30,6 @@ internal interface IVolumeDevice
     /// <summary>Leaves the device to the next daemon.</summary>
     Task LeaveAsync();
 
-    /// <summary>Removes a device that an earlier daemon has left; its users get errors.</summary>
+    /// <summary>Removes a left device if it is still the volume's own; its users get errors.</summary>
     void Drop(int number);
 }

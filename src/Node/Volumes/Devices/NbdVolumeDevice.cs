@@ -22,6 +22,8 @@ internal sealed class NbdVolumeDevice(NbdDriver driver, VolumeServices host, str
     private DeviceNumber _device;
     private long _sizeBytes;
 
+    public DeviceEnd? End { get; private set; }
+
     public bool Exists(int number) => NbdDriver.IsOf(number, _socket);
 
     public async Task<DeviceNumber> StartAsync(int? left, Loop loop, IBlockTarget target, PayloadPool pool)
@@ -61,7 +63,7 @@ internal sealed class NbdVolumeDevice(NbdDriver driver, VolumeServices host, str
 
     public async Task StopAsync(bool isForced)
     {
-        if (!isForced && await Task.Run(() => DeviceOpeners.Exist(_device.Path)))
+        if (!isForced && End is null && await Task.Run(() => DeviceOpeners.Exist(_device.Path)))
         {
             throw new CommandException(ExitCode.Busy,
                 $"{_device.Path} is in use", "unmount it or close its users first, or use --force");
@@ -113,8 +115,7 @@ internal sealed class NbdVolumeDevice(NbdDriver driver, VolumeServices host, str
             await Task.Delay(s_reconnectPause, host.Time);
             if (!Exists(_device.Number))
             {
-                VolumeLog.Warned(host.Log, volume, $"another program has disconnected {_device.Path}; " +
-                    $"detach the volume and attach it again: qublk volume detach {volume} --force");
+                End = new DeviceEnd($"another program has disconnected {_device.Path}", IsRemoved: true);
                 return;
             }
 

@@ -5,20 +5,32 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Node.Volumes.Devices;
 
 /// <summary>A volume as /dev/ublkbN.</summary>
-internal sealed class UblkVolumeDevice(IUblkDriver driver, string countersPath, TimeProvider time)
+internal sealed class UblkVolumeDevice(IUblkDriver driver, VolumeServices host, string volume)
     : IVolumeDevice
 {
     private UblkDevice? _device;
     private UblkCounters? _counters;
     private long _sizeBytes;
+    private volatile bool _isStopping;
 
     public static UblkDeviceOptions Shape { get; } = new();
 
-    public bool Exists(int number) => UblkSupport.Exists(driver, number);
+    public DeviceEnd? End => _device switch
+    {
+        { Fault: { } fault } => new($"{_device.Path} has failed: {fault}", IsRemoved: false),
+        { Ended.IsCompleted: true } when !_isStopping =>
+            new($"another program has removed {_device.Path}", IsRemoved: true),
+        _ => null,
+    };
+
+    public bool Exists(int number) => driver.GetInfo(number, out UblkDeviceInfo info) >= 0 &&
+        info is { ServerFlags: UblkDeviceOptions.Mark, State: not UblkDeviceState.Dead } &&
+        host.Run.IsUblkDeviceOf(volume, number);
 
     public async Task<DeviceNumber> StartAsync(int? left, Loop loop, IBlockTarget target, PayloadPool pool)
     {
-        _counters = UblkCounters.Create(countersPath);
+        _counters = UblkCounters.Create(host.Run.CountersOf(volume));
+        TimeProvider time = host.Time;
 
         // The volume may have grown while no daemon served the device.
         _sizeBytes = left is null ? target.SizeBytes : UblkSupport.SizeOf(driver, left.Value);
@@ -48,17 +60,35 @@ internal sealed class UblkVolumeDevice(IUblkDriver driver, string countersPath, 
 
     public async Task StopAsync(bool isForced)
     {
-        await _device!.StopAsync(isForced);
+        _isStopping = true;
+        try
+        {
+            await _device!.StopAsync(isForced);
+        }
+        catch
+        {
+            _isStopping = false;
+            throw;
+        }
+
         _counters!.Dispose();
     }
 
     public Task BeginLeaveAsync() => _device!.LeaveFailuresAsync();
 
-    public Task LeaveAsync() => _device!.QuiesceAsync();
+    public Task LeaveAsync()
+    {
+        bool hasEnded = _device!.Ended.IsCompleted;
+        _isStopping = true;
+        return hasEnded ? Task.CompletedTask : _device.QuiesceAsync();
+    }
 
     public void Drop(int number)
     {
-        UblkSupport.Stop(driver, number, force: true);
-        _ = UblkSupport.Delete(driver, number);
+        if (Exists(number))
+        {
+            UblkSupport.Stop(driver, number, force: true);
+            _ = UblkSupport.Delete(driver, number);
+        }
     }
 }
