@@ -92,7 +92,8 @@ internal sealed class NvmeOptions
         output.Row("nvme device", export.Device);
         foreach (NvmePathView path in export.Paths)
         {
-            output.Row("nvme path", $"{path.Node} at {path.Address}: {ValueWords.Of(path.State)}");
+            output.Row("nvme path", $"{path.Node} at {path.Address}: {ValueWords.Of(path.State)}" +
+                (path.Source is null ? "" : $", connected from {path.Source}"));
         }
 
         output.Row("connect", export.Connect ?? "no node serves NVMe/TCP");

@@ -12,7 +12,7 @@ internal static class EventKinds
         "quorum-lost", "host-silent", "failover-waits", "resume-failed", "scrub-not-repaired",
         "replicas-differ",
         "loss-accepted", "metadata-no-leader", "disk-full", "drill-failed", "drill-stuck",
-        "snapshot-lost", "host-fenced", "device-ended",
+        "snapshot-lost", "host-fenced", "device-ended", "second-machine",
     ];
 
     // Less safe than configured, or something that was asked for has failed.

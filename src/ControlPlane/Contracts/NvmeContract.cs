@@ -25,8 +25,9 @@ internal enum NvmePathState
 /// <param name="Address">Where the node serves NVMe/TCP: HOST:PORT.</param>
 /// <param name="State">Its state.</param>
 /// <param name="KeepAliveMs">The host's keep-alive timeout, 0 for none; null if it is not connected.</param>
+/// <param name="Source">The IP address from which the host is connected; null if that is not known.</param>
 internal sealed record NvmePathView(
-    string Node, string Address, NvmePathState State, long? KeepAliveMs = null)
+    string Node, string Address, NvmePathState State, long? KeepAliveMs = null, string? Source = null)
 {
     /// <summary>Whether the host is known to be connected.</summary>
     public bool IsConnected() => State > NvmePathState.Unconnected;
@@ -53,10 +54,15 @@ internal sealed record NvmeView
     /// <summary>Identifies the secret that the host must prove; null for none.</summary>
     public string? SecretFingerprint { get; init; }
 
+    /// <summary>The IP address of a second machine that was refused within a minute; null for none.</summary>
+    public string? RefusedAddress { get; init; }
+
     /// <summary>One path for each node that serves NVMe/TCP.</summary>
     public required IReadOnlyList<NvmePathView> Paths { get; init; }
 }
 
 /// <summary>A host that is connected to the reporting node.</summary>
 /// <param name="Volume">Name of its volume.</param>
-internal sealed record NvmePathReport(string Volume, NvmePathState State, long KeepAliveMs);
+/// <param name="Source">The host's IP address; null from releases up to 0.4.</param>
+internal sealed record NvmePathReport(
+    string Volume, NvmePathState State, long KeepAliveMs, string? Source = null);

@@ -193,6 +193,9 @@ internal sealed record AttachmentReport
 
     public string? VhostUser { get; init; }
 
+    /// <inheritdoc cref="NvmeView.RefusedAddress"/>
+    public string? RefusedNvmeAddress { get; init; }
+
     /// <summary>Number of the configuration in force; 0 before it is served.</summary>
     public required ulong Configuration { get; init; }
 

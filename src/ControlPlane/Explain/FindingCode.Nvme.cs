@@ -9,6 +9,12 @@ internal static partial class FindingCode
     /// <remarks>On the host, disconnect the volume, unmount it, connect again and check its data.</remarks>
     public const string NvmeHostFenced = "nvme-host-fenced";
 
+    /// <summary>A second machine with the NVMe host's NQN tries to connect, and is refused.</summary>
+    /// <remarks>
+    /// Disconnect it, and give it its own NQN. If it replaces the first, detach the volume and attach it.
+    /// </remarks>
+    public const string NvmeSecondMachine = "nvme-second-machine";
+
     /// <summary>The NVMe host is connected, but not to the node that serves the volume.</summary>
     /// <remarks>
     /// Repair that link, or move the volume. With automatic failover, the cluster moves it after 15 s.

@@ -9,10 +9,12 @@ internal static class NvmeCauses
 {
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =
-        [Fenced, WriterUnreached, SecretsDiffer, PathMissing, SlowKeepAlive, Unconnected];
+        [Fenced, SecondMachine, WriterUnreached, SecretsDiffer, PathMissing, SlowKeepAlive, Unconnected];
 
     /// <summary>Whether the host is connected, but none of its requests can succeed.</summary>
     public static bool IsHostStopped(VolumeSituation s) => Fenced(s).Any() || WriterUnreached(s).Any();
+
+    public static bool HasSecondMachine(VolumeSituation s) => SecondMachine(s).Any();
 
     private static NvmeView? ExportOf(VolumeSituation s) => s.Facts.View.Attachment?.Nvme;
 
@@ -28,6 +30,20 @@ internal static class NvmeCauses
                 "longer match the volume. On that host, run " +
                 $"'nvme disconnect -n {ExportOf(s)!.Subsystem}', unmount the volume, connect again, " +
                 "and check its data.",
+                OperatorCommand.Show(s.Volume));
+        }
+    }
+
+    private static IEnumerable<Finding> SecondMachine(VolumeSituation s)
+    {
+        if (ExportOf(s) is { RefusedAddress: { } address } export)
+        {
+            yield return Findings.Of(FindingCode.NvmeSecondMachine, Severity.Critical,
+                $"volume {s.Volume} refuses the machine at {address}, because another machine with the " +
+                $"same NQN has used it. On the refused one, run 'nvme disconnect -n {export.Subsystem}', " +
+                "and replace its /etc/nvme/hostnqn and /etc/nvme/hostid. If it is to take the other's " +
+                $"place instead, switch that one off, run {OperatorCommand.Detach(s.Volume)}, and attach " +
+                "the volume again.",
                 OperatorCommand.Show(s.Volume));
         }
     }

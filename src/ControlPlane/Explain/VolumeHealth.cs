@@ -30,7 +30,8 @@ internal static class VolumeHealth
     /// <summary>As above.</summary>
     public static string Of(VolumeSituation situation) =>
         OfReplicas(situation) is var health && health is Healthy or Detached &&
-        (situation.Facts.View.Standby is { IsBehind: true } || situation.Facts.Record.ImageDamage().Any())
+        (situation.Facts.View.Standby is { IsBehind: true } || situation.Facts.Record.ImageDamage().Any() ||
+            NvmeCauses.HasSecondMachine(situation))
             ? Degraded : health;
 
     private static string OfReplicas(VolumeSituation situation) => situation.Phase switch

@@ -19,6 +19,7 @@ namespace Ublk.ControlPlane.Metadata;
 [JsonDerivedType(typeof(DeleteVolume), "delete-volume")]
 [JsonDerivedType(typeof(AttachVolume), "attach-volume")]
 [JsonDerivedType(typeof(DetachVolume), "detach-volume")]
+[JsonDerivedType(typeof(RecordNvmeMachine), "record-nvme-machine")]
 [JsonDerivedType(typeof(ReleaseVolume), "release-volume")]
 [JsonDerivedType(typeof(FailOverVolumes), "fail-over-volumes")]
 [JsonDerivedType(typeof(ShareVolume), "share-volume")]

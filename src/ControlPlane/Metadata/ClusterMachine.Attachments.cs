@@ -118,6 +118,22 @@ internal static partial class ClusterMachine
         }) with { Epoch = epoch };
     }
 
+    private static Change Apply(ClusterState state, RecordNvmeMachine record)
+    {
+        if (Find(state, record.Volume, out VolumeRecord volume) is { } missing)
+        {
+            return missing;
+        }
+
+        if (record.Sighting?.Address is null)
+        {
+            return Change.Not(CommandStatus.Invalid, "the NVMe machine has no address");
+        }
+
+        return NvmeRules.AfterSighting(volume, record.Sighting) is { } export
+            ? To(state, volume with { Nvme = export }) : Change.Nothing;
+    }
+
     private static Change Apply(ClusterState state, FailOverVolumes many)
     {
         if (many.Parts is not { Count: <= FailOverVolumes.MaxParts } parts ||

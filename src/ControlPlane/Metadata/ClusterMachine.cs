@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Ublk.ControlPlane.Metadata.Nvme;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -34,6 +35,7 @@ internal static partial class ClusterMachine
                 FailOverVolumes many => Apply(state, many),
                 ShareVolume share => Apply(state, share),
                 UnshareVolume unshare => Apply(state, unshare),
+                RecordNvmeMachine record => Apply(state, record),
                 WantTurn want => Apply(state, want),
                 PassTurn pass => Apply(state, pass),
                 AddReplica add => Apply(state, add),

@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Ublk.ControlPlane.Metadata.Nvme;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -34,6 +35,7 @@ internal static class CommandLevels
     public static int? Listed(ClusterCommand command) => command switch
     {
         PauseVolumes or ResolveVolumes => ClusterRules.PauseLevel,
+        RecordNvmeMachine => ClusterRules.PauseLevel,
         AttachVolume { Nvme: not null } => ClusterRules.NvmeLevel,
         ReplaceNode { InheritsDisks: true } or SetDisks { Moved: not null } => ClusterRules.AdoptionLevel,
         CreateVolume { HasHashedSerial: true } or RenameVolume { HasHashedSerial: true } =>

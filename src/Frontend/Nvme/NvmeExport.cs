@@ -15,6 +15,9 @@ public sealed record NvmeExport(
 {
     /// <summary>An ended namespace ID that a returning host may still use; 0 for none.</summary>
     public uint FencedNamespace { get; init; }
+
+    /// <summary>The machine that has used the volume; null if none is recorded.</summary>
+    public NvmeMachine? Machine { get; init; }
 }
 
 /// <summary>What a node knows of a volume. Asked on the volume's loop, and must not block.</summary>
@@ -37,7 +40,8 @@ public sealed record NvmeWriter(IBlockTarget Target, PayloadPool Pool, uint Name
 /// <param name="IsOptimized">Whether requests are served on it.</param>
 /// <param name="IsFenced">Whether the host goes on using a namespace that has ended.</param>
 /// <param name="KeepAliveMs">After this time the host leaves a silent node; 0 for never.</param>
-public sealed record NvmePath(bool IsOptimized, bool IsFenced, uint KeepAliveMs);
+/// <param name="Source">The IP address from which the host is connected.</param>
+public sealed record NvmePath(bool IsOptimized, bool IsFenced, uint KeepAliveMs, string Source);
 
 /// <summary>An entry of the discovery log: one subsystem at one node.</summary>
 /// <param name="Address">An IP address without brackets, or a host name.</param>

@@ -56,6 +56,9 @@ internal sealed class NvmeSession(INvmeLink link, string address, long beganAtNs
     /// <summary>What the host has done wrong, with "it" for the host; null for nothing.</summary>
     public string? Complaint { get; private set; }
 
+    /// <summary>When an admin queue last received anything, to within a tick.</summary>
+    public long HeardAtNs => _heardAtNs;
+
     private PduReader Reader => field ??= new(this);
 
     public void Receive(ReadOnlySpan<byte> bytes)
@@ -345,8 +348,17 @@ internal sealed class NvmeSession(INvmeLink link, string address, long beganAtNs
         {
             Defer();
         }
+        else if (!subsystem.AdmitMachine(Connect))
+        {
+            Defer(NvmeSubsystem.SecondMachine);
+        }
         else if (current?.Session.Connect!.Origin is { } other && other != Connect.Origin)
         {
+            if (other.Address != Connect.Origin.Address)
+            {
+                current.Contender ??= (Connect.Origin.Address, _nowNs);
+            }
+
             Defer($"a host with the same name is connected from {other.Address}");
         }
         else if (Connect.Queue == 0)

@@ -11,16 +11,26 @@ namespace Ublk.Frontend.Nvme;
 /// </summary>
 public sealed class NvmeSubsystem(INvmeVolume volume) : IBlockCompletion
 {
+    internal const string SecondMachine = "another machine with the same name has used the volume";
+
+    // A host that has changed its address leaves its old connection silent, except for packets on their way.
+    private const long RivalProofNs = 2 * SecondNs;
+
     // A new epoch usually takes less, and is not worth the host's reconnect.
     private const long CutOffNs = SecondNs * 3 / 4;
 
     private readonly List<NvmeIoQueue> _draining = [];
+    private readonly MachineCheck _machines = new();
     private TaskCompletionSource? _drained;
+    private string? _refusedAddress;
     private long _answeredAtNs;
     private bool _isCutOff;
 
     /// <summary>Null while the host is not connected. Any thread.</summary>
     public NvmePath? Path { get; private set; }
+
+    /// <inheritdoc cref="MachineCheck.Sighting"/>
+    public NvmeSighting? Sighting => _machines.Sighting;
 
     /// <summary>Whether the host is connected, or has left requests behind.</summary>
     public bool IsInUse => Path is not null || _draining.Count > 0;
@@ -41,6 +51,9 @@ public sealed class NvmeSubsystem(INvmeVolume volume) : IBlockCompletion
     internal long SizeBytes => Math.Max(Export!.SizeBytes, Writer?.Target.SizeBytes ?? 0);
 
     internal bool KnowsSize => IsOptimized || volume.IsCurrent;
+
+    /// <summary>Where a machine is that was refused since the last call; null for none. Any thread.</summary>
+    public string? TakeRefusedAddress() => Interlocked.Exchange(ref _refusedAddress, null);
 
     /// <summary>Serves the host's requests from now on.</summary>
     public void Open(NvmeWriter writer, long nowNs)
@@ -90,7 +103,20 @@ public sealed class NvmeSubsystem(INvmeVolume volume) : IBlockCompletion
             SendHostAway();
         }
 
+        CheckMachine();
         Update();
+    }
+
+    /// <summary>Whether a connection is of the machine that has used the volume, or none has.</summary>
+    internal bool AdmitMachine(NvmeConnect connect)
+    {
+        bool isAdmitted = _machines.Admits(connect);
+        if (!isAdmitted && Writer is not null)
+        {
+            _refusedAddress = connect.Origin.Address;
+        }
+
+        return isAdmitted;
     }
 
     /// <summary>Makes a controller the only one.</summary>
@@ -143,6 +169,31 @@ public sealed class NvmeSubsystem(INvmeVolume volume) : IBlockCompletion
         }
 
         Path = Controller?.Path;
+        if (Path is not null)
+        {
+            _machines.Learn(Controller!.Session.Connect!, IsOptimized);
+        }
+    }
+
+    private void CheckMachine()
+    {
+        _machines.Follow(Export);
+        if (Controller is not { Session: var session } controller)
+        {
+            return;
+        }
+
+        if (!AdmitMachine(session.Connect!))
+        {
+            session.End(SecondMachine);
+        }
+        else if (IsOptimized && controller is { IoSession: not null, Contender: var (address, atNs) } &&
+            session.HeardAtNs - atNs > RivalProofNs)
+        {
+            // A clone has the host's identifier too, so only its being alive at the same time gives it away.
+            _machines.Learn(session.Connect!, isServed: true, address);
+            (controller.Contender, _refusedAddress) = (null, address);
+        }
     }
 
     // A host that is still connecting has sent no request, and would not notice the end for a minute.

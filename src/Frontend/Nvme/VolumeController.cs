@@ -45,9 +45,12 @@ internal sealed class VolumeController(NvmeSession session, ushort id, NvmeSubsy
 
     public NvmeSession? IoSession { get; set; }
 
-    public NvmePath? Path =>
-        IoSession is null ? null
-            : new(subsystem.IsOptimized && _endedAtNs is null, IsFenced: _refused is not null, KeepAliveMs);
+    /// <summary>Another address that has asked for a controller while this one existed, and when.</summary>
+    public (string Address, long AtNs)? Contender { get; set; }
+
+    public NvmePath? Path => IoSession is null ? null : new(
+        subsystem.IsOptimized && _endedAtNs is null, IsFenced: _refused is not null, KeepAliveMs,
+        Session.Connect!.Origin.Address);
 
     protected override bool IsFlushing => subsystem.IsFlushing;
 

@@ -45,6 +45,7 @@ internal static class NvmeOperations
             Device = $"/dev/disk/by-id/nvme-uuid.{id}",
             Connect = first is null ? null : ConnectCommand(export, first),
             SecretFingerprint = NvmeSecret.FingerprintOf(export.Key),
+            RefusedAddress = observed.AttachmentOf(volume)?.RefusedNvmeAddress,
             Paths = [.. ports.Select(port => PathOf(observed, volume, port))],
         };
     }
@@ -103,7 +104,7 @@ internal static class NvmeOperations
         NvmePathReport? path = observed.NvmePathOf(volume, port.Node.Id);
         NvmePathState absent =
             observed.ReportOf(port.Node.Id) is null ? NvmePathState.Unknown : NvmePathState.Unconnected;
-        return new(port.Node.Name, port.Address, path?.State ?? absent, path?.KeepAliveMs);
+        return new(port.Node.Name, port.Address, path?.State ?? absent, path?.KeepAliveMs, path?.Source);
     }
 
     // It notices a silent node soon, reconnects each second, and never gives a path up.

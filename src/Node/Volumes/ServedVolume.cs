@@ -211,6 +211,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
             DeviceSizeBytes = _frontends.StuckDeviceBytes,
             Nbd = _frontends.NbdUri,
             VhostUser = _frontends.VhostUser,
+            RefusedNvmeAddress = _nvme?.RefusedAddress,
             Scrub = Scrubber.State,
             IsResuming = _isResumed && !IsServed,
             IsLimited = _local.Limiter is { HasHeldBack: true },

@@ -17,6 +17,14 @@ internal static class NvmeScenarios
         new("nvme-on-one-node", "healthy", With(2000, Optimized)),
         new("nvme-writer-unreached", "suspended", With(2000, Unconnected, Inaccessible, Inaccessible)),
         new("nvme-fenced", "suspended", With(2000, Optimized, Fenced, Inaccessible)),
+        new("nvme-second-machine", "degraded", With(2000, Optimized, Inaccessible, Inaccessible)
+            .View(view => view with
+            {
+                Attachment = view.Attachment! with
+                {
+                    Nvme = view.Attachment.Nvme! with { RefusedAddress = "192.0.2.2" },
+                },
+            })),
         new("nvme-writer-silent", "unknown", With(2000, Unknown, Unconnected, Inaccessible).Silent()),
     ];
 

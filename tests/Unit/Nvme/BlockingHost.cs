@@ -5,11 +5,13 @@ using Ublk.Node.Drills.History;
 namespace Ublk.Tests.Unit.Nvme;
 
 /// <summary>A connection that sends prepared bytes, and reads answers of a known length.</summary>
-internal sealed class BlockingHost(EndPoint node) : IDisposable
+/// <param name="id">Its host identifier.</param>
+/// <param name="source">Its own address; null lets the kernel choose.</param>
+internal sealed class BlockingHost(EndPoint node, Guid id = default, IPAddress? source = null) : IDisposable
 {
     public const int Busy = 0x181;
 
-    private NetworkStream _stream = Dial(node);
+    private NetworkStream _stream = Dial(node, source);
 
     public byte[] Exchange(byte[] bytes, byte[] answer)
     {
@@ -27,7 +29,7 @@ internal sealed class BlockingHost(EndPoint node) : IDisposable
             // A node is busy during an election, and a real host tries again too.
             _stream.Dispose();
             Thread.Sleep(100);
-            _stream = Dial(node);
+            _stream = Dial(node, source);
             (status, given) = TryConnect(subsystem, host, controller);
         }
 
@@ -47,7 +49,9 @@ internal sealed class BlockingHost(EndPoint node) : IDisposable
     public (int Status, ushort Controller) TryConnect(string subsystem, string host, ushort? controller)
     {
         _ = Exchange(Calls.Greeting(), new byte[128]);
-        byte[] answer = Exchange(NvmeCall.Connect(subsystem, host, controller, 0).Encode(0), new byte[24]);
+        NvmeCall call = NvmeCall.Connect(subsystem, host, controller, 0);
+        call = call with { Data = (byte[])[.. id.ToByteArray(), .. call.Data.Span[16..]] };
+        byte[] answer = Exchange(call.Encode(0), new byte[24]);
         return (BitConverter.ToUInt16(answer, 22) >> 1, BitConverter.ToUInt16(answer, 8));
     }
 
@@ -57,10 +61,15 @@ internal sealed class BlockingHost(EndPoint node) : IDisposable
 
     public void Dispose() => _stream.Dispose();
 
-    private static NetworkStream Dial(EndPoint node)
+    private static NetworkStream Dial(EndPoint node, IPAddress? source)
     {
         var socket =
             new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true, ReceiveTimeout = 120_000 };
+        if (source is not null)
+        {
+            socket.Bind(new IPEndPoint(source, 0));
+        }
+
         socket.Connect(node);
         return new NetworkStream(socket, ownsSocket: true);
     }

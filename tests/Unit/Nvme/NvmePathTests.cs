@@ -233,6 +233,34 @@ public sealed class NvmePathTests : IDisposable
         Assert.Equal(NvmeStatus.Success, Intrude());
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void AnotherAddressIsAnotherMachineOnlyIfTheFirstStaysAlive(bool staysAlive)
+    {
+        NvmeStatus Intrude() =>
+            _rig.Dial("192.0.2.2").Initialize().Ask(NvmeCall.Connect(Name, Host, null, 0)).Status;
+        _rig.Open();
+        (RigConnection admin, _) = _rig.Connect(keepAliveMs: 2000);
+        Assert.Equal(NvmeStatus.ControllerBusy, Intrude());
+        _rig.Pass(staysAlive ? 3 : 1);
+        _ = admin.Ask(KeepAlive);
+        _rig.Pass(8);
+        Assert.True(admin.IsEnded);
+        Assert.Equal(staysAlive ? NvmeStatus.ControllerBusy : NvmeStatus.Success, Intrude());
+        Assert.Equal(staysAlive ? "192.0.2.2" : null, _rig.Subsystem.TakeRefusedAddress());
+    }
+
+    [Fact]
+    public void AMachineThatWaitsAtAnotherNodeIsGoneBeforeThatServes()
+    {
+        (_, RigConnection io) = _rig.Connect();
+        Assert.Null(_rig.Subsystem.Sighting);
+        _rig.Export = _rig.Export! with { Machine = new([Guid.AllBitsSet], ["192.0.2.2"], []) };
+        _rig.Open();
+        Assert.True(io.IsEnded);
+    }
+
     [Fact]
     public void APersistentDiscoveryGetsItsKeepAlivesAnsweredAndSeesChanges()
     {

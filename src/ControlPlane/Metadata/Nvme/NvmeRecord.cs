@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Ublk.Frontend.Nvme;
 
 namespace Ublk.ControlPlane.Metadata.Nvme;
 
@@ -25,7 +26,13 @@ internal sealed record NvmeRecord(string Host, uint Namespace, long SizeBytes)
 
     /// <summary>The last namespace of this export that was served and then fenced; null for none.</summary>
     public uint? FencedNamespace { get; init; }
+
+    /// <summary>The only machine with the host's NQN that may connect; null until one was served.</summary>
+    public NvmeMachine? Machine { get; init; }
 }
+
+/// <summary>Records the first machine that an export has served, or more about that machine.</summary>
+internal sealed record RecordNvmeMachine(string Volume, NvmeSighting Sighting) : ClusterCommand;
 
 /// <summary>What an attach does to a volume's export. By default it continues the one in force.</summary>
 internal sealed record NvmeOrder(string Host)

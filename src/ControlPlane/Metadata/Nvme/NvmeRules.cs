@@ -69,6 +69,12 @@ internal static class NvmeRules
             ? now with { Epoch = lastEpoch } : now;
     }
 
+    /// <summary>The record after a sighting; null if that is late, foreign or no news.</summary>
+    public static NvmeRecord? AfterSighting(VolumeRecord volume, NvmeSighting seen) =>
+        volume.NvmeExport() is { } now && now.Namespace == seen.Namespace &&
+        NvmeMachine.After(now.Machine, seen) is var machine && machine != now.Machine
+            ? now with { Machine = machine } : null;
+
     /// <summary>Whether the host may have unflushed writes that a former writer has acknowledged.</summary>
     /// <param name="nonce">The writer's run. The record of an earlier run may be out of date.</param>
     public static bool MayHaveUnflushed(VolumeRecord volume, ulong nonce) =>

@@ -34,6 +34,7 @@ internal sealed partial class NvmeListener(VolumeServices host)
             return;
         }
 
+        Background.Start("record of NVMe machines", new NvmeMachineRecorder(host).RunAsync(ending), ending);
         RingTransportOptions options = NvmeServer.TransportOptions with
         {
             BufferGroup = VolumeFrontends.NbdBufferGroup + 1, MaxConnections = NodeLoop.MaxConnections,

@@ -23,6 +23,19 @@ internal sealed class NvmeVolumes(INodeMetadata metadata, NodeLoops loops, bool 
 
     public bool HasLeader => metadata.Leader is not null;
 
+    public LevelQuery Levels => metadata.Levels;
+
+    public NvmeVolume[] All
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return [.. _volumes.Values.Select(one => one.Volume)];
+            }
+        }
+    }
+
     /// <inheritdoc cref="NodeReport.NvmePaths"/>
     public IReadOnlyList<NvmePathReport>? Report(ReportScope? only = null)
     {
@@ -62,6 +75,9 @@ internal sealed class NvmeVolumes(INodeMetadata metadata, NodeLoops loops, bool 
     }
 }
 
+/// <summary>The last attempt of a second machine to connect to a volume's writer.</summary>
+internal sealed record NvmeRefusal(string Address, long Timestamp);
+
 /// <summary>Shows a subsystem what this node's metadata says of its volume.</summary>
 internal sealed class NvmeVolume : INvmeVolume
 {
@@ -76,6 +92,14 @@ internal sealed class NvmeVolume : INvmeVolume
     }
 
     public string Id => _record.Id;
+
+    public string Name => _record.Name;
+
+    /// <summary>Null unless a machine was refused lately.</summary>
+    public NvmeRefusal? Refusal { get; set; }
+
+    /// <summary>The last sighting that the metadata has had.</summary>
+    public NvmeSighting? RecordedSighting { get; set; }
 
     public LoopSeat Seat { get; }
 
@@ -103,9 +127,9 @@ internal sealed class NvmeVolume : INvmeVolume
     public NvmePathReport? Report() => Subsystem.Path switch
     {
         null => null,
-        { IsFenced: true } path => new(_record.Name, NvmePathState.Fenced, path.KeepAliveMs),
-        { IsOptimized: true } path => new(_record.Name, NvmePathState.Optimized, path.KeepAliveMs),
-        var path => new(_record.Name, NvmePathState.Inaccessible, path.KeepAliveMs),
+        { IsFenced: true } path => new(Name, NvmePathState.Fenced, path.KeepAliveMs, path.Source),
+        { IsOptimized: true } path => new(Name, NvmePathState.Optimized, path.KeepAliveMs, path.Source),
+        var path => new(Name, NvmePathState.Inaccessible, path.KeepAliveMs, path.Source),
     };
 
     private static NvmeExport? ExportOf(VolumeRecord? volume)
@@ -124,7 +148,7 @@ internal sealed class NvmeVolume : INvmeVolume
             Guid.Parse(volume.Id), SerialNumbers.Of(volume), export.Host, export.Key, limits,
             export.Namespace, export.SizeBytes)
         {
-            FencedNamespace = export.FencedNamespace ?? 0,
+            FencedNamespace = export.FencedNamespace ?? 0, Machine = export.Machine,
         };
     }
 }
