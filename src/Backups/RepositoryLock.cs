@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text;
 using Ublk.Common;
+using Ublk.Wire;
 
 namespace Ublk.Backups;
 
@@ -57,7 +58,8 @@ internal sealed class RepositoryLock : IAsyncDisposable
         try
         {
             await taken.AwaitOthersAsync(attendance, ended);
-            taken._renewing = taken.KeepAsync();
+            taken._renewing =
+                Background.WatchAsync("renewal of the lock", taken.KeepAsync(), taken._releasing.Token);
         }
         catch (IOException) when (kind == LockKind.Read)
         {
@@ -88,7 +90,7 @@ internal sealed class RepositoryLock : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _releasing.CancelAsync();
-        await _renewing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _renewing;
         _releasing.Dispose();
         using var limit = new CancellationTokenSource(s_releaseLimit, _time);
         await _store.DeleteAsync(_name.Key, limit.Token)

@@ -44,5 +44,6 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(ClusterRules.SerialsLevel, "serials", "distinct serial numbers for names that begin alike"),
         new(ClusterRules.NvmeLevel, "nvme", "volume attach --nvme"),
         new(ClusterRules.PauseLevel, "pause", "paused standbys and restores after metadata recover"),
+        new(ClusterRules.PauseLevel, "nvme-machine", "refusing a second machine with an NVMe host's NQN"),
     ];
 }

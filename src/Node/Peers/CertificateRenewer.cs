@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
+using Ublk.Wire;
 
 namespace Ublk.Node.Peers;
 
@@ -37,7 +38,7 @@ internal sealed class CertificateRenewer : IAsyncDisposable
         _events = events;
         _log = log;
         _time = time;
-        _running = Task.Run(RunAsync);
+        _running = Background.WatchAsync("renewal of certificates", Task.Run(RunAsync), _ending.Token);
     }
 
     /// <summary>Runs any renewal that is due.</summary>
@@ -70,7 +71,7 @@ internal sealed class CertificateRenewer : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _ending.CancelAsync();
-        await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _running;
         _ending.Dispose();
     }
 

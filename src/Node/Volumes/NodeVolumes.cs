@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Runtime;
+using Ublk.Wire;
 
 namespace Ublk.Node.Volumes;
 
@@ -361,7 +362,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
             _ = _lost.Remove(attachment.Id);
         }
 
-        _ = ForgetWhenGoneAsync(attachment);
+        Background.Start($"service of volume {attachment.Name}", ForgetWhenGoneAsync(attachment));
     }
 
     private async Task ForgetWhenGoneAsync(ServedVolume attachment)
@@ -370,12 +371,10 @@ internal sealed partial class NodeVolumes(VolumeServices host)
         {
             await attachment.Gone;
         }
-        catch (Exception failure) when (failure is not OutOfMemoryException)
+        finally
         {
-            VolumeLog.Failed(host.Log, attachment.Name, failure);
+            Forget(attachment);
         }
-
-        Forget(attachment);
     }
 
     private void Forget(ServedVolume attachment)

@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Uring;
+using Ublk.Wire;
 
 namespace Ublk.Node.Volumes;
 
@@ -241,7 +242,9 @@ internal sealed partial class ServedVolume
             return;
         }
 
-        _ = _host.Hook.StartAsync(Name, _frontends.Device, _frontends.NbdUri, _frontends.VhostUser);
+        Background.Start(
+            $"start hook of volume {Name}",
+            _host.Hook.StartAsync(Name, _frontends.Device, _frontends.NbdUri, _frontends.VhostUser));
     }
 
     // The hook may start a database, so it runs on the second node only when the first has left.

@@ -22,7 +22,7 @@ RECEIVE, SEND, CONTINUE = 0xC0502100, 0xC0182101, 1
 IOCTL, SECCOMP = {'x86_64': (16, 317), 'aarch64': (29, 277)}[platform.machine()]
 
 
-def install(on_clone, on_map, flags):
+def install(on_clone: int, on_map: int, flags: int) -> int:
     steps = [
         (LOAD, 0, 0, 0), (EQUAL, 0, 5, IOCTL), (LOAD, 0, 0, 24),
         (EQUAL, 0, 1, CLONE_RANGE), (RETURN, 0, 0, on_clone),
@@ -30,13 +30,13 @@ def install(on_clone, on_map, flags):
     ]
     code = ctypes.create_string_buffer(b''.join(struct.pack('HBBI', *step) for step in steps))
     program = struct.pack('HP', len(steps), ctypes.addressof(code))
-    result = ctypes.CDLL(None, use_errno=True).syscall(SECCOMP, SET_FILTER, flags, program)
+    result: int = ctypes.CDLL(None, use_errno=True).syscall(SECCOMP, SET_FILTER, flags, program)
     if result < 0:
         sys.exit(f'seccomp: {os.strerror(ctypes.get_errno())}')
     return result
 
 
-def answer(listener):
+def answer(listener: int) -> None:
     request = bytearray(80)
     fcntl.ioctl(listener, RECEIVE, request)
     number, thread, address = struct.unpack_from('QI36xQ', request)
@@ -46,7 +46,7 @@ def answer(listener):
     fcntl.ioctl(listener, SEND, struct.pack('QqiI', number, 0, error, flags))
 
 
-def supervise(listener, parent):
+def supervise(listener: int, parent: int) -> None:
     command = os.pidfd_open(parent)
     while command not in select.select([listener, command], [], [])[0]:
         with contextlib.suppress(FileNotFoundError):  # A signal has interrupted the call.

@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.Frontend.Nbd;
 using Ublk.Frontend.Ublk;
 using Ublk.Uring;
+using Ublk.Wire;
 using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Volumes.Devices;
@@ -46,7 +47,7 @@ internal sealed class NbdVolumeDevice(NbdDriver driver, VolumeServices host, str
             throw;
         }
 
-        _reconnecting = ReconnectAsync();
+        _reconnecting = Background.WatchAsync($"watch of {_device.Path}", ReconnectAsync());
         return _device;
     }
 
