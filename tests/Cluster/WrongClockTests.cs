@@ -56,6 +56,29 @@ public sealed class WrongClockTests
     }
 
     [Fact]
+    public async Task AFailoverInTheFutureDoesNotPreventTheNext()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(set: node => node.SetClock(3 * s_day));
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode host = cluster.Alpha;
+            byte[] bytes = await ServeAsync(host);
+            await host.DoAsync("volume", "set", "db", "--failover", "auto");
+            for (int failover = 0; failover < 2; failover++)
+            {
+                await host.KillAsync();
+                TestNode next = await cluster.NextHostAsync("db", host);
+                cluster.Nodes.ToList().ForEach(node => node.SetClock(default));
+                await host.StartAsync();
+                await TestCluster.UntilInSyncAsync(next, "db");
+                host = next;
+            }
+
+            AreSame(bytes, await host.BytesAsync("db"));
+        });
+    }
+
+    [Fact]
     public async Task ABootInTheFutureDeletesNoSnapshotAndNoBackup()
     {
         // At noon, so that no day ends during the test.

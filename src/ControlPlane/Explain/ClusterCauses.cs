@@ -67,6 +67,10 @@ internal static class ClusterCauses
                 "is at fault.",
                 OperatorCommand.ListNodes));
 
+    /// <summary>Whether a replica lies on a disk whose file was deleted.</summary>
+    public static bool HasDeletedFile(VolumeSituation s) =>
+        WithReplicas(s).Any(at => at.Disk.FileFault is { IsDeleted: true });
+
     private static IEnumerable<Finding> DiskUnwritable(VolumeSituation s) =>
         WithReplicas(s).Where(at => at.Disk is { Problem: not null, AwaitsAdoption: null })
         .Select(at => OfDeletedFile(s, at.Disk, at.Replica) ?? Findings.Of(

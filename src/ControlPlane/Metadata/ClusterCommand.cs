@@ -213,6 +213,9 @@ internal sealed record ChangeVolume(string Volume, ulong Version) : ClusterComma
     public FailoverPolicy? Failover { get; init; }
 
     public DegradePolicy? Degrade { get; init; }
+
+    /// <summary>True to clear <see cref="VolumeRecord.Failovers"/>, which a wrong clock has dated.</summary>
+    public bool? ForgetsFailovers { get; init; }
 }
 
 /// <summary>Removes the record of a volume whose replicas have been deleted.</summary>

@@ -124,6 +124,7 @@ internal static partial class ClusterMachine
             Acknowledges = change.Acknowledges ?? volume.Acknowledges,
             OnQuorumLoss = change.OnQuorumLoss ?? volume.OnQuorumLoss,
             Failover = change.Failover ?? volume.Failover,
+            Failovers = change.ForgetsFailovers == true ? null : volume.Failovers,
             Degrade = change.Degrade ?? volume.Degrade,
             IsLatched = change.Degrade is not { } degrade || degrade == volume.Degrade
                 ? volume.IsLatched : degrade == DegradePolicy.Auto,

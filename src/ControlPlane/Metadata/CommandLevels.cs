@@ -34,8 +34,8 @@ internal static class CommandLevels
     /// </summary>
     public static int? Listed(ClusterCommand command) => command switch
     {
-        PauseVolumes or ResolveVolumes => ClusterRules.PauseLevel,
-        RecordNvmeMachine => ClusterRules.PauseLevel,
+        PauseVolumes or ResolveVolumes or RecordNvmeMachine or ChangeVolume { ForgetsFailovers: true } =>
+            ClusterRules.PauseLevel,
         AttachVolume { Nvme: not null } => ClusterRules.NvmeLevel,
         ReplaceNode { InheritsDisks: true } or SetDisks { Moved: not null } => ClusterRules.AdoptionLevel,
         CreateVolume { HasHashedSerial: true } or RenameVolume { HasHashedSerial: true } =>

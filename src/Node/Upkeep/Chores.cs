@@ -77,6 +77,13 @@ internal sealed class Chores(ControlOptions options)
                 ? FinishDeletion(goal) : null;
         }
 
+        if (_facts.Leads && HasMisdatedFailover(volume) &&
+            !goal.Observed.Nodes.Any(node => node.Level < ClusterRules.PauseLevel))
+        {
+            var forget = new ChangeVolume(volume.Name, volume.Version) { ForgetsFailovers = true };
+            return goal.Execute("forget", "forgetting a failover that is dated in the future", forget);
+        }
+
         // Release 0.1 keeps its jobs to itself, so beside it a learner or a writer may have an unknown owner.
         bool knowsAllWork = _facts.Leads && !goal.Observed.HasJobsElsewhere &&
             (goal.State.Level >= ClusterRules.JobsLevel ||
@@ -142,7 +149,12 @@ internal sealed class Chores(ControlOptions options)
         volume.IsChanging || volume is { Standing: VolumeStanding.Deleting } or { Restore.Problem: null } ||
         (volume.Attachment?.IsTemporary ?? !_wholeAtMs.ContainsKey((volume.Id, volume.Version))) ||
         volume.Replicas.Any(replica => !volume.IsWanted(replica.Id) || IsLost(replica)) ||
-        ReplicaUpkeep.DiffersFromPolicies(_facts.State, volume, IsSettled(volume)) || IsScrubDue(volume);
+        ReplicaUpkeep.DiffersFromPolicies(_facts.State, volume, IsSettled(volume)) || IsScrubDue(volume) ||
+        HasMisdatedFailover(volume);
+
+    // The metadata would refuse the next failover until that date.
+    private bool HasMisdatedFailover(VolumeRecord volume) =>
+        volume.Failovers is { } last && WrongClock.IsAhead(last.LastMs, _facts.UnixMs);
 
     private bool IsLost(ReplicaRecord replica) => _facts.Lost.Contains(replica.Node) ||
         (options.RebuildMs > 0 && _badSinceMs.TryGetValue((replica.Node, replica.Disk), out long sinceMs) &&

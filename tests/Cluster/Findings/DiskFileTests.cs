@@ -98,6 +98,45 @@ public sealed class DiskFileTests
     }, mebibytes: 9000);
 
     [Fact]
+    public Task AnUnsafeLoopDeviceIsCorrectedAndADeletedFileIsDrained() => OnExt4Async(async host =>
+    {
+        TestNode alpha = host.Node;
+        await host.ChangesAsync("--size", "512M", "--class", "file");
+        await alpha.ServeAsync("db", "--class", "file");
+        byte[] bytes = await alpha.FillAsync("db", 2, seed: 1);
+        await alpha.DoAsync("snapshot", "create", "db", "--name", "old");
+        string loop = await host.LoopAsync("NAME");
+        await Qublk.ToolAsync("losetup", "--direct-io=off", loop);
+        await UntilPrintedAsync(alpha, "doctor", $"-> qublk disk add {host.Image}");
+        (await host.RunAsync([.. Qublk.Command, "disk", "add", host.Image])).Done();
+        Assert.Equal("1", await host.LoopAsync("DIO"));
+
+        // Under its second name, the test can still find the loop device.
+        await Qublk.ToolAsync("ln", host.Image, $"{host.Image}.link");
+        try
+        {
+            File.Delete(host.Image);
+            JsonElement finding = await alpha.FindingAsync("db", "node-disk-unwritable");
+            Assert.Equal("critical", finding.GetProperty("severity").GetString());
+            await UntilPrintedAsync(alpha, "volume list", "degraded");
+            await UntilPrintedAsync(alpha, "disk list", " deleted file ");
+            await UntilPrintedAsync(alpha, "doctor", "pool.img was deleted");
+            await alpha.DoAsync("disk", "add", host.Disk.Mount, "--class", "file");
+            await alpha.TypeAdviceAsync(finding.GetProperty("command").GetString()!, "disk drain");
+        }
+        finally
+        {
+            File.Move($"{host.Image}.link", host.Image);
+        }
+
+        await host.ReleaseAsync();
+        await alpha.StartAsync();
+        await TestCluster.UntilInSyncAsync(alpha, "db");
+        AdminRequests.AreSame(bytes, (await alpha.BytesAsync("db"))[..bytes.Length]);
+        AdminRequests.AreSame(bytes, (await alpha.BytesAsync("db@old"))[..bytes.Length]);
+    });
+
+    [Fact]
     public async Task AnotherNodesDiskIsNeitherWrittenNorKeptMounted()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2);
@@ -177,6 +216,12 @@ public sealed class DiskFileTests
             TestContext.Current.TestOutputHelper!.WriteLine($"The round wrote {written >> 10} KiB.");
             Assert.InRange(written, 1 << 20, 10 << 20);
         });
+
+    // A report that is late shows the disk as it was before.
+    private static Task UntilPrintedAsync(TestNode node, string command, string words) => Wait.UntilAsync(
+        async () =>
+            (await node.AskAsync(command.Split(' '))).Output.Contains(words, StringComparison.Ordinal),
+        () => $"'{command}' does not print '{words}'");
 
     // The host is released before a failure disposes of its node.
     private static async Task OnExt4Async(Func<Host, Task> test, int mebibytes = 3072)
