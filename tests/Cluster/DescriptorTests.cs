@@ -22,7 +22,7 @@ public sealed class DescriptorTests
             await alpha.DoAsync("volume", "detach", "db");
 
             string[] limit = ["prlimit", "--pid", $"{beta.ProcessId}"];
-            string usual = File.ReadLines($"/proc/{beta.ProcessId}/limits")
+            string usual = (await File.ReadAllLinesAsync($"/proc/{beta.ProcessId}/limits"))
                 .Single(line => line.StartsWith("Max open files", StringComparison.Ordinal))
                 .Split(' ', StringSplitOptions.RemoveEmptyEntries)[3];
             await Qublk.ToolAsync([.. limit, "--nofile=0:"]);

@@ -127,7 +127,8 @@ public sealed class WrongClockTests
         return TestCluster.UntilAsync(
             node,
             status => status.GetProperty("nodes").EnumerateArray().Any(
-                one => one.Member("certificateExpiresAt")?.GetDateTimeOffset() > DateTime.UtcNow + ahead),
+                one => one.Member("certificateExpiresAt")?.GetDateTimeOffset() >
+                    DateTimeOffset.UtcNow + ahead),
             "has a new certificate");
     }
 

@@ -31,7 +31,8 @@ internal static class VolumeHealth
     public static string Of(VolumeSituation situation) =>
         OfReplicas(situation) is var health && health is Healthy or Detached &&
         (situation.Facts.View.Standby is { IsBehind: true } || situation.Facts.Record.ImageDamage().Any() ||
-            NvmeCauses.HasSecondMachine(situation) || ClusterCauses.HasDeletedFile(situation))
+            situation.Facts.Record.IsPaused || NvmeCauses.HasSecondMachine(situation) ||
+            ClusterCauses.HasDeletedFile(situation))
             ? Degraded : health;
 
     private static string OfReplicas(VolumeSituation situation) => situation.Phase switch

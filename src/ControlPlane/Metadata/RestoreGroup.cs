@@ -12,7 +12,8 @@ internal sealed class RestoreGroup(ClusterState state, VolumeRecord volume, Rest
     private readonly (VolumeRecord Volume, RestoreRecord Restore)[] _members =
     [
         .. from one in state.Volumes
-           let own = one.Id == volume.Id ? restore : one.Restore ?? one.Restored?.LastOrDefault()?.Restore
+           let last = one.Restored is [.., var newest] ? newest.Restore : null
+           let own = one.Id == volume.Id ? restore : one.Restore ?? last
            where one.Id == volume.Id || (restore.Group is not null && own?.Group == restore.Group)
            select (one, own),
     ];

@@ -62,18 +62,24 @@ internal sealed class DurableWal(
         return new DurableWal(directory, options, machine, time);
     }
 
-    /// <summary>The error for a failure while a log was opened; null if the log did not cause it.</summary>
+    /// <summary>Explains a failure while a log was opened, if the log has caused it.</summary>
     /// <param name="adviceOnDamage">Text that follows the message if the files are damaged.</param>
-    public static RaftException? NotOpened(
-        RaftDirectory directory, Exception failure, string adviceOnDamage = "") => failure switch
+    public static void ThrowIfCausedByLog(
+        RaftDirectory directory, Exception failure, string adviceOnDamage = "")
     {
         // The library reports any failure of its background work as a loss of integrity.
-        InternalException => Failed(directory, failure),
-        IntegrityException or InvalidDataException => new RaftException(
-            RaftError.Directory,
-            $"the log in {directory.LogPath} is damaged: {failure.Message}{adviceOnDamage}", failure),
-        _ => null,
-    };
+        if (failure is InternalException)
+        {
+            throw Failed(directory, failure);
+        }
+
+        if (failure is IntegrityException or InvalidDataException)
+        {
+            throw new RaftException(
+                RaftError.Directory,
+                $"the log in {directory.LogPath} is damaged: {failure.Message}{adviceOnDamage}", failure);
+        }
+    }
 
     /// <summary>The error for a log that has stopped working, although its files may be intact.</summary>
     public static RaftException Failed(RaftDirectory directory, Exception failure) => new(

@@ -134,11 +134,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
         catch (Exception failure)
         {
             await CloseAsync(log, directory);
-            if (DurableWal.NotOpened(directory, failure, $"; {RaftDirectory.Remedy}") is { } explained)
-            {
-                throw explained;
-            }
-
+            DurableWal.ThrowIfCausedByLog(directory, failure, $"; {RaftDirectory.Remedy}");
             throw;
         }
     }

@@ -82,9 +82,10 @@ internal static class RaftRecovery
                 }
             }
         }
-        catch (Exception failure) when (DurableWal.NotOpened(directory, failure) is { } explained)
+        catch (Exception failure)
         {
-            throw explained;
+            DurableWal.ThrowIfCausedByLog(directory, failure);
+            throw;
         }
 
         if (newSelf is not null)

@@ -271,7 +271,7 @@ internal sealed class ObservedCluster
             IsLatched = volume.IsLatched ? true : null,
             Standing = volume.Standing,
             Filling = volume.Filling,
-            Origin = volume.Origin ?? volume.Restored?.FirstOrDefault()?.Filling,
+            Origin = volume.Origin ?? (volume.Restored is [var oldest, ..] ? oldest.Filling : null),
             IsPaused = volume.IsPaused ? true : null,
             Standby = volume.Role == SiteRole.Standby && State.StandbyOf(volume.Id) is { } standby
                 ? StandbyView.Of(standby, State, _known.Now) : null,

@@ -53,7 +53,7 @@ internal sealed class CancelService(ClusterAccess cluster, JobRegistry jobs)
 
     private static IEnumerable<RestoreGroup> RestoresOf(JobRecord job, ClusterState state) =>
         from step in job.Steps
-        join volume in state.Volumes on step.Volume equals volume.Id
+        from volume in state.Volumes.Where(one => one.Id == step.Volume)
         let restore = step.Restore ?? volume.Restore
         where step.Kind == JobStepKind.Restore && restore is not null
         select new RestoreGroup(state, volume, restore);

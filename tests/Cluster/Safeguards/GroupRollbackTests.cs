@@ -1,6 +1,5 @@
 using System.Text.Json;
 using Ublk.ControlPlane.Explain;
-using Ublk.Testing;
 using Ublk.Testing.Network;
 using Ublk.Tests.Cluster.Findings;
 using Ublk.Tests.Cluster.Snapshots;

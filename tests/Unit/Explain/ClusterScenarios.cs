@@ -69,7 +69,7 @@ internal static class ClusterScenarios
         new("filling", "detached",
             Healthy.Detached().Record(record => record with { Filling = "/disk.img" })),
         new("restoring", "detached", Restoring(problem: null)),
-        new("paused", "detached", Restoring(problem: null).Record(record => record with { IsPaused = true })),
+        new("paused", "degraded", Restoring(problem: null).Record(record => record with { IsPaused = true })),
         new("restore-failed", "detached", Restoring("snapshot db@monday is damaged")),
         new("snapshots-few", "healthy",
             Healthy.View(view => view with { Snapshots = new(5, AtRisk: 2, Lost: 1, default, 0) })),

@@ -71,9 +71,9 @@ internal sealed class NvmeMachineRecorder(VolumeServices host)
                     return false;
                 }
 
-                VolumeLog.Said(host.Log, LogLevel.Information, record.Name, "nvme-machine",
-                    $"its NVMe host is the machine at {seen.Address}" +
-                    (seen.Rival is null ? "" : $", and not that at {seen.Rival}"));
+                string text = $"its NVMe host is the machine at {seen.Address}" +
+                    (seen.Rival is null ? "" : $", and not that at {seen.Rival}");
+                VolumeLog.Said(host.Log, LogLevel.Information, record.Name, "nvme-machine", text);
             }
 
             volume.RecordedSighting = seen;
