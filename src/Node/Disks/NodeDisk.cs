@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.Replication.Pacing;
 using Ublk.Uring;
 using Ublk.Uring.Native;
+using Ublk.Wire;
 
 namespace Ublk.Node.Disks;
 
@@ -128,7 +129,8 @@ internal sealed class NodeDisk(
         if (!survey.IsCompleted)
         {
             _lateSurvey = began;
-            _ = survey.ContinueWith(_ => _lateSurvey = null, TaskScheduler.Default);
+            Background.Start(
+                "late survey of a disk", survey.ContinueWith(_ => _lateSurvey = null, TaskScheduler.Default));
         }
 
         return _last;

@@ -56,6 +56,17 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
     public Task<DiskRecord> AdoptDiskAsync(DiskRecord disk, DiskFolder found) => Task.Run(() =>
     {
         RequireUnshared(disk.Path!, found.Path);
+
+        // Other copies are compared when they are opened, but nothing could show what this one lacks.
+        if (node.Metadata.State.Volumes.Where(volume => volume.Replicas.Count == 1)
+            .SelectMany(volume => Directory.EnumerateFiles(found.Path, $"{volume.Id}-*.img"))
+            .FirstOrDefault(ReplicaStore.IsCopy) is { } copy)
+        {
+            throw Refusal($"{copy} is a copy of a replica's file, and may lack writes",
+                "add the disk itself; if it was not used during or after the copy, see " +
+                "'qublk replica accept --help'");
+        }
+
         string findings = disk.Findings ?? DiskProbe.Summary(DiskProbe.Run(disk.Path!, node.Services.Time));
         if (found.Path != Own.FolderOf(disk))
         {

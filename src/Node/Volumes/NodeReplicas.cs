@@ -8,6 +8,7 @@ using Ublk.Replication.Runtime;
 using Ublk.Replication.Snapshots;
 using Ublk.Replication.Store;
 using Ublk.Uring;
+using Ublk.Wire;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Volumes;
@@ -350,7 +351,8 @@ internal sealed partial class NodeReplicas
 
             foreach (NodeDisk disk in Disks.All)
             {
-                _ = Task.Run(() => disk.Check(doubted.Contains(disk)), ending);
+                Task check = Task.Run(() => disk.Check(doubted.Contains(disk)), ending);
+                Background.Start($"check of disk {disk.Name}", check, ending);
             }
         }
     }

@@ -4,6 +4,7 @@ using Ublk.Replication.Replica;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
+using Ublk.Wire;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Replication.Runtime;
@@ -325,7 +326,7 @@ internal sealed class LocalReplica : IReplicaHome
         driver.Dispose();
         Driver = null;
         IsBusy = true;
-        _ = OpeningQueue.RunAsync(Image, () =>
+        Background.Start($"closing of {Image}", OpeningQueue.RunAsync(Image, () =>
         {
             close();
             _ = _loop.Post(() =>
@@ -335,7 +336,7 @@ internal sealed class LocalReplica : IReplicaHome
                 OnClosed();
                 _turn.End();
             });
-        });
+        }));
     }
 
     private void OnClosed()
@@ -349,7 +350,7 @@ internal sealed class LocalReplica : IReplicaHome
     {
         IsBusy = true;
         LocalReplicaSettings settings = _settings;
-        _ = OpeningQueue.RunAsync(Image, () =>
+        Background.Start($"opening of {Image}", OpeningQueue.RunAsync(Image, () =>
         {
             ReplicaFiles? files = null;
             Exception? failed = null;
@@ -367,7 +368,7 @@ internal sealed class LocalReplica : IReplicaHome
             {
                 files?.Dispose();
             }
-        });
+        }));
     }
 
     private void SetProblem(Exception failure)

@@ -1,6 +1,7 @@
 using Ublk.Replication.Replica;
 using Ublk.Replication.Store;
 using Ublk.Uring.Native;
+using Ublk.Wire;
 
 namespace Ublk.Replication.Runtime;
 
@@ -45,7 +46,7 @@ internal sealed partial class ReplicaDriver
         {
             _metadata.Dispose();
             _metadata = OpenMetadata();
-            _ = Task.Run(moved.Former.Dispose);
+            Background.Start("closing of a replica's former ring", Task.Run(moved.Former.Dispose));
         }
 
         NoteError(moved is null ? -Errno.EIO : 0);

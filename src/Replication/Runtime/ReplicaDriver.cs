@@ -4,6 +4,7 @@ using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
+using Ublk.Wire;
 using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Runtime;
@@ -156,7 +157,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     public void WorkElsewhere<T>(Func<T> work, Action<T> onEnd)
     {
         _elsewhere++;
-        _ = Task.Run(() =>
+        Background.Start("file operation of a replica", Task.Run(() =>
         {
             T result = work();
             _ = _loop.Post(() =>
@@ -167,7 +168,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
                 TellIfQuiet();
                 _turn.End();
             });
-        });
+        }));
     }
 
     /// <summary>Ends all sessions, and stops once the machine has closed in order.</summary>

@@ -128,6 +128,18 @@ public static class ReplicaStore
         guard.Stamp();
     }
 
+    /// <summary>Whether an image is another file than the one that was last opened or accepted.</summary>
+    public static bool IsCopy(string image)
+    {
+        if (TryReadSuperblock(image) is not { } superblock)
+        {
+            return false;
+        }
+
+        using var stamped = new StampedImage(image, superblock.Identity.Incarnation, FileAccess.Read);
+        return stamped.Load()?.IsOtherImageIn(stamped.Found) == true;
+    }
+
     /// <summary>The replica's superblock; null if it cannot be read.</summary>
     public static Superblock? TryReadSuperblock(string image)
     {

@@ -167,7 +167,7 @@ public sealed class AdoptionTests
     });
 
     [Fact]
-    public Task CopiedFilesOfAnOnlyReplicaAreAdopted() => RunAsync(async cluster =>
+    public Task CopiedFilesAreAdoptedOnlyOnTheOperatorsWord() => RunAsync(async cluster =>
     {
         TestNode alpha = cluster.Alpha;
         await alpha.DoAsync("disk", "remove", "data");
@@ -182,6 +182,8 @@ public sealed class AdoptionTests
         await alpha.StartAsync();
         await TestCluster.UntilVotersAsync(alpha, 3);
 
+        (await alpha.AskAsync("disk", "add", copy.Mount)).Refused(6, "is a copy of a replica's file");
+        await alpha.DoAsync("replica", "accept", image);
         await alpha.DoAsync("disk", "add", copy.Mount);
         await alpha.DoAsync("volume", "attach", "one", "--nbd", "--wait");
         AreSame(one, ImageFile.BytesOf(image));

@@ -1,5 +1,4 @@
 using Ublk.ControlPlane.Contracts;
-using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Ublk.Uring.Native;
 using Xunit;
