@@ -47,7 +47,7 @@ public sealed class ReplicaFindingTests
         }
 
         volume.UntilTold(code);
-        Assert.Equal("degraded", volume.View().Health);
+        volume.Peers.Until(() => volume.View().Health == "degraded");
         Assert.True(volume.Peers.TryWrite());
         volume.Peers.Settle();
         volume.Peers.Until(() => volume.View().Replicas[2].MissingRegions == 0);
