@@ -3,7 +3,6 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.Replication.Pacing;
 using Ublk.Uring;
 using Ublk.Uring.Native;
-using Ublk.Wire;
 
 namespace Ublk.Node.Disks;
 
@@ -129,7 +128,7 @@ internal sealed class NodeDisk(
         if (!survey.IsCompleted)
         {
             _lateSurvey = began;
-            Background.Start(
+            Wire.Background.Start(
                 "late survey of a disk", survey.ContinueWith(_ => _lateSurvey = null, TaskScheduler.Default));
         }
 
