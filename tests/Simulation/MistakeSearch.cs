@@ -42,7 +42,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         Mistake.GhostHidesWrite, Mistake.ImageNotChecked, Mistake.LivePageReadyAtOnce,
         Mistake.OldSampleTrusted, Mistake.PageOfAnotherMounting, Mistake.ClosedWithoutSync,
         Mistake.ClosedWithoutVersions, Mistake.CloseOutlivesOpening, Mistake.CopyIsSource,
-        Mistake.CopyNotCompared,
+        Mistake.CopyNotCompared, Mistake.CopiesShareAnOutage,
     ];
 
     private readonly WorldPools _pools = new();

@@ -110,7 +110,8 @@ internal static class ReplicaCauses
         !replica.IsVoided || s.Phase == VolumePhase.Serving ? null : Bad(
             FindingCode.ReplicaMemoryLost, replica,
             $"{Of(s, replica)} may have lost acknowledged, unflushed writes in a power cut or a disk " +
-            "failure: until it is in sync again, recovery depends on the other replicas; " +
+            "failure, or its files were copied: until it is in sync again, recovery depends on the other " +
+            "replicas; " +
             $"{ReplicaRemedy.Meanwhile(s, replica)}. " +
             "It resyncs automatically when the volume is served.", OperatorCommand.Show(s.Volume));
 

@@ -44,7 +44,8 @@ internal sealed class Lineage
             {
                 ulong last = at == theirs.Length - 1
                     ? claim!.HighestSequence : EpochHistory.EndBefore(theirs[at + 1]);
-                bool isWritten = last >= theirs[at].Sequence || claim!.VoidedIn == theirs[at].Epoch;
+                ulong voidedIn = claim!.IsCopy ? claim.LastHistory.Epoch : claim.VoidedIn;
+                bool isWritten = last >= theirs[at].Sequence || voidedIn == theirs[at].Epoch;
                 if (theirs[at].Epoch > earlier && isWritten)
                 {
                     return true;

@@ -67,7 +67,7 @@ internal sealed partial class Promotion
         }
 
         var history = Lineage.Of(others, new HistoryPoint(_options.Epoch.Value, FirstSequence));
-        var plan = new ReconcilePlan(others, history, _options.Local, _options.SizeBytes);
+        var plan = new ReconcilePlan(others, history, _options);
         plan.Find(plan.PagesToCompare());
         return (plan, history);
     }

@@ -284,7 +284,7 @@ internal sealed partial class Promotion : IReplicaAnswers
 
         FirstSequence = ClaimRules.FirstSequence(claims, _options.Origin);
         History = Lineage.Of(_claims, new HistoryPoint(_options.Epoch.Value, FirstSequence));
-        _plan = new ReconcilePlan(claims, History, _options.Local, _options.SizeBytes);
+        _plan = new ReconcilePlan(claims, History, _options);
         _pages = _plan.PagesToCompare();
         for (int place = 0; place < claims.Length; place++)
         {

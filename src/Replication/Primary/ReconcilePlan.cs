@@ -12,6 +12,7 @@ namespace Ublk.Replication.Primary;
 internal sealed class ReconcilePlan
 {
     private readonly ReplicaClaim?[] _claims;
+    private readonly VolumeConfiguration _configuration;
     private readonly int _local;
     private readonly long _sizeBytes;
     private readonly ulong _common;
@@ -19,15 +20,14 @@ internal sealed class ReconcilePlan
     /// <summary>Creates a plan from a sufficient set of claims.</summary>
     /// <param name="claims">One for each place.</param>
     /// <param name="history">The history that the volume goes on from.</param>
-    /// <param name="local">Place of the local replica; −1 without one.</param>
-    /// <param name="sizeBytes">Size of the volume.</param>
-    public ReconcilePlan(ReplicaClaim?[] claims, Lineage history, int local, long sizeBytes)
+    public ReconcilePlan(ReplicaClaim?[] claims, Lineage history, PrimaryOptions options)
     {
         _claims = claims;
-        _local = local;
-        _sizeBytes = sizeBytes;
+        _configuration = options.Configuration;
+        _local = options.Local;
+        _sizeBytes = options.SizeBytes;
         _common = history.CommonOfParted(claims);
-        Uncertain = new GrainMap(MetadataState.RegionsOf(sizeBytes));
+        Uncertain = new GrainMap(MetadataState.RegionsOf(_sizeBytes));
         for (int place = 0; place < claims.Length; place++)
         {
             Failed = Failed.Set(place, claims[place] is { HasFailed: true });
@@ -103,8 +103,8 @@ internal sealed class ReconcilePlan
         StoreFormat.RangeOfRegion(region, _sizeBytes);
 
     /// <summary>
-    /// The source of a region: the replica with the highest claim. If that one is void and doubts its data,
-    /// as a copy does, a replica that is sure of the same version takes its place (rule 31).
+    /// The source of a region: the replica with the highest claim. If that one is a copy, another takes its
+    /// place where that loses no acknowledged write (rule 31).
     /// </summary>
     public int SourceOf(int region)
     {
@@ -118,10 +118,12 @@ internal sealed class ReconcilePlan
         }
 
         int sure = -1;
-        bool isDoubted = _claims[best]!.IsVoid && _claims[best]!.Doubts(region);
-        for (int place = 0; isDoubted && place < _claims.Length; place++)
+        bool isCopy = _claims[best]!.IsCopy, areOthersEnough = isCopy && HasSoundQuorumIn(region);
+        for (int place = 0; isCopy && place < _claims.Length; place++)
         {
-            if (IsSureOfSame(place, _claims[best]!, region) && (sure < 0 || IsBetter(place, sure, region)))
+            if (_claims[place] is { IsCopy: false } &&
+                (areOthersEnough || IsSureOfSame(place, _claims[best]!, region)) &&
+                (sure < 0 || IsBetter(place, sure, region)))
             {
                 sure = place;
             }
@@ -220,6 +222,17 @@ internal sealed class ReconcilePlan
         }
 
         return false;
+    }
+
+    private bool HasSoundQuorumIn(int region)
+    {
+        ReplicaMask sound = default;
+        for (int place = 0; place < _claims.Length; place++)
+        {
+            sound = sound.Set(place, _claims[place] is { IsVoid: false } claim && !claim.IsMissing(region));
+        }
+
+        return _configuration.HasRecoveryQuorum(sound);
     }
 
     private bool IsSureOfSame(int place, ReplicaClaim other, int region) =>

@@ -49,6 +49,9 @@ internal sealed class ReplicaClaim
     /// <summary>Whether it may have lost what it had acknowledged.</summary>
     public bool IsVoid => (Flags & (ReplicaFlags.Voided | ReplicaFlags.Failed)) != ReplicaFlags.None;
 
+    /// <summary>Whether its files are copies, whose image may lack what it claims.</summary>
+    public bool IsCopy => VoidedIn == ConditionEntry.EpochOfCopies;
+
     /// <summary>Whether it failed to bring data to stable media.</summary>
     public bool HasFailed => (Flags & ReplicaFlags.Failed) != ReplicaFlags.None;
 

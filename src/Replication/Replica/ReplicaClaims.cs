@@ -28,6 +28,8 @@ internal sealed class ReplicaClaims
 
     private MetadataState State => _context.State;
 
+    private ulong VoidedIn => State.Boot.IsCopy ? ConditionEntry.EpochOfCopies : State.VoidedIn;
+
     private ReplicaFlags Flags
     {
         get
@@ -87,7 +89,7 @@ internal sealed class ReplicaClaims
             Durable = new Sequence(_context.Durable),
             Flags = Flags,
             View = new View(_context.View),
-            VoidedIn = new Epoch((Flags & ReplicaFlags.Voided) == ReplicaFlags.None ? 0 : State.VoidedIn),
+            VoidedIn = new Epoch(Flags.HasFlag(ReplicaFlags.Voided) ? VoidedIn : 0),
             History = new MessageList<HistoryEntry>(History()),
         });
         _part = 0;

@@ -54,9 +54,13 @@ public sealed record OpenedReplica
     /// The replica as a copy, whose metadata may vouch for writes that its image lacks (rule 31). That
     /// changes nothing for one that has no data, or no other replica to be compared with.
     /// </summary>
-    internal OpenedReplica AsCopy() =>
-        State.History.Points.IsEmpty || State.Configuration is { Members.Length: 1, OldMembers.IsEmpty: true }
+    internal OpenedReplica AsCopy()
+    {
+        bool isAlone = State.Configuration is { Members: [var only], OldMembers.IsEmpty: true } &&
+            only.Incarnation == Superblock.Identity.Incarnation;
+        return isAlone || State.History.Points.IsEmpty
             ? this : this with { IsCopy = true, MustBeVoided = true };
+    }
 }
 
 /// <summary>Reads and validates replicas, on the caller's thread.</summary>

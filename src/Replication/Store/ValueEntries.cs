@@ -195,6 +195,12 @@ public enum ReplicaCondition : uint
 /// </param>
 public readonly record struct ConditionEntry(ReplicaCondition Condition, ulong VoidedIn) : IMetadataEntry
 {
+    /// <summary>
+    /// What the claim of a copy gives for that epoch. No volume reaches it, so no writer of any release takes
+    /// copies for the victims of one outage, which would still have all flushed writes.
+    /// </summary>
+    internal const ulong EpochOfCopies = Wire.Messages.MessageLimits.MaxInteger;
+
     /// <inheritdoc/>
     public EntryRoom Room => EntryRoom.Reserved;
 

@@ -360,6 +360,8 @@ internal enum Mistake
     CopyIsSource,
     /// <summary>Only the hot regions of a copy are compared. Breaks rule 31.</summary>
     CopyNotCompared,
+    /// <summary>Copies count as the victims of one power cut. Breaks rule 31.</summary>
+    CopiesShareAnOutage,
     /// <summary>Writes after a cut reach the image before it is reached. Breaks section 11.</summary>
     CutWithoutPause,
     /// <summary>A cut lies before writes that may be in the image already. Breaks section 11.</summary>

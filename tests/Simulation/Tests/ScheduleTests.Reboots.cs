@@ -78,6 +78,46 @@ public sealed partial class ScheduleTests
         history.ReadDone(Two);
     }
 
+    // The write that was never acknowledged lies in the very region in which the copy is wrong.
+    private static void ACopyIsNoSourceBesideASoundQuorum(ClusterHistory history)
+    {
+        history.Serve(0);
+        history.WriteDone(One + 1);
+        history.Rest();
+        WriteOnZeroOnly(history);
+        history.Kill(0);
+        history.CopyFiles(0);
+        history.Restart(0);
+        history.TurnBit(0, One + 1);
+        history.Heal(2);
+        history.Serve(0);
+        history.ReadDone(One + 1);
+    }
+
+    // Two victims of one power cut would still have every flushed write, but two copies need not.
+    private static void TwoCopiesWaitForTheOriginal(ClusterHistory history)
+    {
+        history.Serve(0);
+        history.WriteDone(Two);
+        history.Rest();
+        history.CutOff(2);
+        foreach (int place in (int[])[0, 1])
+        {
+            history.Kill(place);
+            history.CopyFiles(place);
+            history.TurnBit(place, Two);
+        }
+
+        history.Restart(0);
+        history.Restart(1);
+        history.Attach(0);
+        history.Pass(5000);
+        ClusterHistory.Expect(!history.IsServed, "0 and 1 wait for 2");
+        history.Heal(2);
+        history.Until(() => history.IsServed);
+        history.ReadDone(Two);
+    }
+
     private static void ACopyThatJoinsIsCompared(ClusterHistory history)
     {
         history.Serve(0);

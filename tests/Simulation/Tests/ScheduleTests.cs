@@ -169,6 +169,8 @@ public sealed partial class ScheduleTests : IDisposable
         new("rule 30", AnOrderlyRebootKeepsVersions),
         new("rule 30", AnOpeningEndsTheExactClose),
         new("rule 31", ACopyIsNoSourceOfWhatOthersHave),
+        new("rule 31", ACopyIsNoSourceBesideASoundQuorum),
+        new("rule 31", TwoCopiesWaitForTheOriginal),
         new("rule 31", ACopyThatJoinsIsCompared),
         new("rule 1", ARejoinedFollowerSharesNoOutage) { World = s_staysHot },
         new("section 6", ADroppedWriteLeavesNoVersion),
@@ -270,6 +272,8 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(AnOrderlyRebootKeepsVersions), nameof(Mistake.ClosedWithoutVersions))]
     [InlineData(nameof(AnOpeningEndsTheExactClose), nameof(Mistake.CloseOutlivesOpening))]
     [InlineData(nameof(ACopyIsNoSourceOfWhatOthersHave), nameof(Mistake.CopyIsSource))]
+    [InlineData(nameof(ACopyIsNoSourceBesideASoundQuorum), nameof(Mistake.CopyIsSource))]
+    [InlineData(nameof(TwoCopiesWaitForTheOriginal), nameof(Mistake.CopiesShareAnOutage))]
     [InlineData(nameof(ACopyThatJoinsIsCompared), nameof(Mistake.CopyNotCompared))]
     [InlineData(nameof(ALostClaimIsNotTheHighest), nameof(Mistake.AppliedClaimedAfterPowerLoss))]
     [InlineData(nameof(AReplicaThatForgetsAWriteIsVoided), nameof(Mistake.JoinForgetsOutOfOrder))]

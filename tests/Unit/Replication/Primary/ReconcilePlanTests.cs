@@ -95,6 +95,15 @@ public sealed class ReconcilePlanTests
         Assert.Equal(new ReplicaMask(0b110), Assert.Single(plan.OverlaysOf(0, source: 0)).Holders);
     }
 
+    [Fact]
+    public void ACopyThatIsAheadIsTheSourceOnlyWithoutASoundQuorum()
+    {
+        ReplicaClaim copy = ClaimMaker.Of(1, 9, ReplicaFlags.Voided, ConditionEntry.EpochOfCopies)
+            .WithVersions(0, new VersionRun(0, 1, new Sequence(9)));
+        Assert.Equal(1, PlanOf(copy, ClaimMaker.Of(1, 8), ClaimMaker.Of(1, 7)).SourceOf(0));
+        Assert.Equal(0, PlanOf(copy, ClaimMaker.Of(1, 8), ClaimMaker.Voided(1, 7)).SourceOf(0));
+    }
+
     // What was applied in another history is no part of this one.
     [Fact]
     public void OperationsOfAnotherHistoryAreNotLaidOver()
@@ -106,7 +115,19 @@ public sealed class ReconcilePlanTests
     }
 
     private static ReconcilePlan PlanOf(params ReplicaClaim[] claims) => new(
-        claims, Lineage.Of(claims, new HistoryPoint(9, 1000 + EpochHistory.Gap)), local: 0, Size);
+        claims, Lineage.Of(claims, new HistoryPoint(9, 1000 + EpochHistory.Gap)),
+        new PrimaryOptions
+        {
+            Volume = new VolumeId(1),
+            Epoch = new Epoch(9),
+            Writer = new Writer(new NodeId(1), 1),
+            Configuration = new VolumeConfiguration(
+                1, new ReplicaGroup(ReplicaMask.First(3), new QuorumRule(3, 2))),
+            Members = [],
+            Local = 0,
+            SizeBytes = Size,
+            BlockBytes = 4096,
+        });
 
     private static List<int> UncertainOf(params ReplicaClaim[] claims)
     {
