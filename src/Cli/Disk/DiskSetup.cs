@@ -86,6 +86,11 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
             }
 
             string mounted = await MountAndGrowAsync(opened, name, sizeBytes);
+            if (!ContainerLayer.IsPresent && BootTable.Fstab.LineOf(1, mounted) is null)
+            {
+                BootTable.Fstab.RequireWritable();
+            }
+
             return (opened, mounted, await add(request with { Path = mounted }));
         });
         await KeepMountedAsync(layers, directory);

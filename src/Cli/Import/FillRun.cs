@@ -192,7 +192,9 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
                 $"volume {Name} exists already, but " + (found.Origin is { } origin
                     ? $"was made from {origin}, not from {source.Name}"
                     : $"nothing shows that it was made from {source.Name}, and it may be empty"),
-                replace);
+                found.Origin is null
+                    ? $"check its contents first, because releases before 0.5 recorded no source; {replace}"
+                    : replace);
         }
 
         if (!session.Value(Idempotency.IfNotExists))

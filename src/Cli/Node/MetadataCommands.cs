@@ -241,6 +241,12 @@ internal static class MetadataCommands
             output.Say($"Volume {volume} is {PauseRules.StateOf(volume)}.");
         }
 
+        if (before.Paused is [_, ..])
+        {
+            output.Say("Install release 0.5 or later on all nodes before you start this one: an older " +
+                "daemon exits when it learns of a paused volume.");
+        }
+
         output.Say(
             "The latest changes may be lost, and no job goes on: check that the nodes and volumes are as " +
             "you expect.");

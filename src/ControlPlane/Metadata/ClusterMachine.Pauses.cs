@@ -48,8 +48,16 @@ internal static partial class ClusterMachine
         }
 
         // The epoch stays behind, so that the planner does not fence a forgotten writer that still runs.
-        static VolumeRecord Kept(VolumeRecord one) =>
-            one with { IsPaused = false, Role = SiteRole.Primary, Restore = null, Filling = null };
+        static VolumeRecord Kept(VolumeRecord one) => one with
+        {
+            IsPaused = false,
+            Role = SiteRole.Primary,
+            Restore = null,
+            Filling = null,
+
+            // Nobody knows whether all of the source has arrived.
+            Origin = one is { Restore: null, Filling: null } ? one.Origin : null,
+        };
         return state.StandbyOf(volume.Id) is { } standby
             ? WithMembers(state, standby, next: null, (_, _) => null, (member, _) => Kept(member))
             : To(state, Kept(volume));

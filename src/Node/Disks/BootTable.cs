@@ -44,7 +44,7 @@ internal sealed record BootTable(string FilePath)
         .ReadLines(FilePath).Select(line => line.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries))
         .FirstOrDefault(fields => fields is [[not '#', ..], _, ..] && fields[column] == value);
 
-    /// <summary>Throws what <see cref="Append"/> would, while nothing is formatted yet.</summary>
+    /// <summary>Throws what <see cref="Append"/> would, while nothing is formatted or added yet.</summary>
     public void RequireWritable() => File.AppendAllText(FilePath, "");
 
     public void Append(string line)

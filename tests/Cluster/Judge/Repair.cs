@@ -152,11 +152,14 @@ internal sealed class Repair(JudgedCluster cluster)
         VolumeView? paused = (await cluster.LookAsync()).Volumes.FirstOrDefault(one => one.IsPaused == true);
         if (paused is not null)
         {
-            _ = await RunAsync("volume", "resolve", paused.Name, "--resume", "--yes", "--no-wait");
+            _ = await RunAsync(ResumeOf(paused));
         }
 
         return paused is null;
     }
+
+    private static string[] ResumeOf(VolumeView paused) =>
+        ["volume", "resolve", paused.Name, "--resume", "--yes", "--no-wait"];
 
     private async Task<bool> AcceptLossAsync(JudgedVolume volume)
     {
@@ -301,6 +304,7 @@ internal sealed class Repair(JudgedCluster cluster)
         {
             { Attachment: null } when volume is null => ["volume", "delete", view.Name, "--yes", "--no-wait"],
             _ when volume is null => ["volume", "detach", view.Name, "--force", "--yes"],
+            { IsPaused: true } => ResumeOf(view),
             { Class: not (null or "") } or { ScrubDueAt: not null } =>
                 ["volume", "set", view.Name, "--class", "any", "--scrub", "never"],
             { Sharing: { } two } => ["volume", "unshare", view.Name, two.Source.Node, "--force", "--yes"],
