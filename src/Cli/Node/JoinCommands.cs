@@ -152,7 +152,7 @@ internal sealed class JoinCommands
         {
             output.Remark(
                 $"qublk: disk {disk.Name} has {Phrase.Count(disk.Replicas, "replica")}; if 'disk add' has " +
-                "formatted it, run: qublk disk add DEVICE_OR_FILE --mount-at " + ShellWord.Quote(disk.Path!));
+                $"formatted it, run: qublk disk add DEVICE_OR_FILE --mount-at {ShellWord.Quote(disk.Path!)}");
             output.Remark("qublk: if you have made its filesystem yourself, mount it, then run: " +
                 OperatorCommand.AddDisk(disk).Line);
             output.Remark("qublk: if it is lost, add a new disk under another name, then run: " +

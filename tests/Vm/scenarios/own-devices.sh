@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # title: a device number that is given out again never leads to another's data, and a removed device is reported
+# kernels: newest
 # memory: 1G
 # timeout: 900
 # shellcheck source=tests/Vm/scenarios/lib.sh

@@ -76,11 +76,14 @@ internal sealed class UblkVolumeDevice(IUblkDriver driver, VolumeServices host, 
 
     public Task BeginLeaveAsync() => _device!.LeaveFailuresAsync();
 
-    public Task LeaveAsync()
+    public async Task LeaveAsync()
     {
         bool hasEnded = _device!.Ended.IsCompleted;
         _isStopping = true;
-        return hasEnded ? Task.CompletedTask : _device.QuiesceAsync();
+        if (!hasEnded)
+        {
+            await _device.QuiesceAsync();
+        }
     }
 
     public void Drop(int number)
