@@ -19,7 +19,7 @@ public sealed partial class StoredReleaseTests
     private static readonly string[] s_changing =
     [
         "configuration", "isChanging", "health", "nextLoss", "outlook", "attachment", "scrubDueAt",
-        "lastBackup", "lastRun", "ageSeconds", "isBehind", "isReceiving",
+        "lastBackup", "lastRun", "ageSeconds", "isBehind", "isReceiving", "scheduledSnapshots",
     ];
 
     private static async Task UsePoliciesAndStandbyAsync(
