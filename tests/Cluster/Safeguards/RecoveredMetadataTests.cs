@@ -36,6 +36,7 @@ public sealed class RecoveredMetadataTests
             b, standby => standby.Member("isPaused") is not null || standby.Member("problem") is null,
             "is paused, or follows");
         AreSame(newer, ImageOf(b, await b.VolumeAsync("db")));
+        await b.TellsAsync("db", "paused");
         (await b.AskAsync("standby", "promote", "db", "--force", "--yes")).Refused(Busy, "is paused");
         (await b.AskAsync("volume", "resolve", "db", "--yes")).Refused(Usage, "--keep or --resume");
         await b.TypeAdviceAsync((await b.DoAsync("status")).Output, "volume resolve db --keep");
