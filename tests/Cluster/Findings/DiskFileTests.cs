@@ -119,7 +119,7 @@ public sealed class DiskFileTests
             JsonElement finding = await alpha.FindingAsync("db", "node-disk-unwritable");
             Assert.Equal("critical", finding.GetProperty("severity").GetString());
             await UntilPrintedAsync(alpha, "volume list", "degraded");
-            await UntilPrintedAsync(alpha, "disk list", " deleted file ");
+            await UntilPrintedAsync(alpha, "disk list", "pool deleted");
             await UntilPrintedAsync(alpha, "doctor", "pool.img was deleted");
             await alpha.DoAsync("disk", "add", host.Disk.Mount, "--class", "file");
             await alpha.TypeAdviceAsync(finding.GetProperty("command").GetString()!, "disk drain");
@@ -161,7 +161,7 @@ public sealed class DiskFileTests
             string[] options = ["--mount-at", $"{owner.Mount}2", "--name", "x"];
             (await owner.RunAsync([.. Qublk.Command, "disk", "add", owner.Image, .. options]))
                 .Refused(6, "belongs to disk pool");
-            Assert.False(File.Exists(owner.Fstab));
+            Assert.Empty(await File.ReadAllTextAsync(owner.Fstab));
             await Wait.UntilAsync(async () => await owner.LoopAsync("NAME") == "", () => "it stays attached");
             Assert.True(await owner.ChangesAsync());
         });
@@ -218,10 +218,14 @@ public sealed class DiskFileTests
         });
 
     // A report that is late shows the disk as it was before.
-    private static Task UntilPrintedAsync(TestNode node, string command, string words) => Wait.UntilAsync(
-        async () =>
-            (await node.AskAsync(command.Split(' '))).Output.Contains(words, StringComparison.Ordinal),
-        () => $"'{command}' does not print '{words}'");
+    private static Task UntilPrintedAsync(TestNode node, string command, string words)
+    {
+        string output = "";
+        return Wait.UntilAsync(
+            async () => (output = (await node.AskAsync(command.Split(' '))).Output)
+                .Contains(words, StringComparison.Ordinal),
+            () => $"'{command}' does not print '{words}', but: {output}");
+    }
 
     // The host is released before a failure disposes of its node.
     private static async Task OnExt4Async(Func<Host, Task> test, int mebibytes = 3072)
