@@ -132,6 +132,7 @@ public sealed class DiskFileTests
         await host.ReleaseAsync();
         await alpha.StartAsync();
         await TestCluster.UntilInSyncAsync(alpha, "db");
+        await alpha.DoAsync("volume", "detach", "db");
         AdminRequests.AreSame(bytes, (await alpha.BytesAsync("db"))[..bytes.Length]);
         AdminRequests.AreSame(bytes, (await alpha.BytesAsync("db@old"))[..bytes.Length]);
     });
