@@ -19,11 +19,13 @@ verify_fio --name=file --directory=/mnt/fs --ioengine=libaio --direct=1 --iodept
     --bsrange=4k-128k --size=32M
 tree_sums /mnt/fs/tree >/tmp/want.sums
 
+allow_hung_tasks
 kill -9 "$(server_of "$dev")"
 cp -r /usr/include/linux /mnt/fs/more &
 writer=$!
 "$qublk" local recover --background
 wait "$writer"
+forbid_hung_tasks
 has_sums /mnt/fs/tree /tmp/want.sums || fail 'content differs after the take-over'
 has_sums /mnt/fs/more /tmp/want.sums || fail 'what was written meanwhile differs'
 fstrim /mnt/fs

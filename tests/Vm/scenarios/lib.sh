@@ -84,8 +84,8 @@ within() {
     done
 }
 
-# allow_hung_tasks and forbid_hung_tasks: requests to the device of a lost host wait until its daemon returns,
-# and the kernel would report them.
+# allow_hung_tasks and forbid_hung_tasks: requests to a device wait until a killed server or daemon returns, and the
+# kernel would report them. Under emulation, a start with the JIT compiler can take longer than its limit.
 allow_hung_tasks() { echo 0 >/proc/sys/kernel/hung_task_timeout_secs; }
 forbid_hung_tasks() { echo 30 >/proc/sys/kernel/hung_task_timeout_secs; }
 
