@@ -19,7 +19,8 @@ public sealed partial class StoredReleaseTests
     private static readonly string[] s_changing =
     [
         "configuration", "isChanging", "health", "nextLoss", "outlook", "attachment", "scrubDueAt",
-        "lastBackup", "lastRun", "ageSeconds", "isBehind", "isReceiving", "scheduledSnapshots",
+        "lastBackup", "lastRun", "ageSeconds", "isBehind", "isReceiving", "count", "newestAt", "fit",
+        "isOverdue",
     ];
 
     private static async Task UsePoliciesAndStandbyAsync(

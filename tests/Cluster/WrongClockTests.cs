@@ -1,4 +1,5 @@
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Backups;
 using Ublk.Tests.Cluster.Snapshots;
@@ -71,6 +72,9 @@ public sealed class WrongClockTests
                 cluster.Nodes.ToList().ForEach(node => node.SetClock(default));
                 await host.StartAsync();
                 await TestCluster.UntilInSyncAsync(next, "db");
+                await TestCluster.UntilAsync(
+                    next, status => status.Member("level")?.GetInt32() == ClusterRules.PauseLevel,
+                    "has forgotten the failover");
                 host = next;
             }
 

@@ -27,7 +27,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
     {
         if (volume.IsPaused == true)
         {
-            throw new CommandException(ExitCode.Busy, PauseRules.Paused(volume.Name));
+            throw PauseRules.Refusal(volume.Name);
         }
 
         if (volume.Filling is { } from)

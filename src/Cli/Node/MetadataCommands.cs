@@ -243,8 +243,9 @@ internal static class MetadataCommands
 
         if (before.Paused is [_, ..])
         {
-            output.Say("Install release 0.5 or later on all nodes before you start this one: an older " +
-                "daemon exits when it learns of a paused volume.");
+            output.Say(
+                $"Install release {CommandLevels.ReleaseOf(ClusterRules.PauseLevel)} or later on all nodes " +
+                "before you start this one: an older daemon exits when it learns of a paused volume.");
         }
 
         output.Say(

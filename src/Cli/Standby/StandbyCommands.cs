@@ -80,7 +80,7 @@ internal sealed class StandbyCommands(CompletionNames names)
     {
         if (standby.IsPaused == true)
         {
-            throw new CommandException(ExitCode.Busy, PauseRules.Paused(standby.Volumes[0]));
+            throw PauseRules.Refusal(standby.Volumes[0]);
         }
     }
 

@@ -1,3 +1,5 @@
+using Ublk.Common;
+
 namespace Ublk.ControlPlane.Metadata;
 
 /// <summary>
@@ -33,7 +35,9 @@ internal static class PauseRules
     /// <summary>Says that a volume is paused, and what ends that.</summary>
     public static string Paused(string volume) => $"volume {volume} is {StateOf(volume)}";
 
-    /// <summary>The same, as the end of a sentence.</summary>
+    public static CommandException Refusal(string volume) => new(ExitCode.Busy, Paused(volume));
+
+    /// <summary>The end of the sentence of <see cref="Paused"/>.</summary>
     public static string StateOf(string volume) =>
         "paused, because it may have newer data than the recovered metadata knows; keep its contents " +
         $"with 'qublk volume resolve {volume} --keep', or let them be overwritten with " +

@@ -42,7 +42,7 @@ internal sealed class VoterReconciler : IAsyncDisposable
         _time = time;
         _began = time.GetTimestamp();
         _logger = logger;
-        _running = Background.WatchAsync("choice of voters", Task.Run(RunAsync));
+        _running = Background.WatchAsync("choice of voters", Task.Run(RunAsync), _ending.Token);
     }
 
     /// <summary>Starts the keeper.</summary>

@@ -45,7 +45,17 @@ internal sealed record BootTable(string FilePath)
         .FirstOrDefault(fields => fields is [[not '#', ..], _, ..] && fields[column] == value);
 
     /// <summary>Throws what <see cref="Append"/> would, while nothing is formatted or added yet.</summary>
-    public void RequireWritable() => File.AppendAllText(FilePath, "");
+    public void RequireWritable()
+    {
+        if (File.Exists(FilePath))
+        {
+            File.AppendAllText(FilePath, "");
+        }
+        else
+        {
+            File.Create($"{FilePath}.qublk-check", bufferSize: 1, FileOptions.DeleteOnClose).Dispose();
+        }
+    }
 
     public void Append(string line)
     {

@@ -75,7 +75,7 @@ internal static class ClusterRequests
     {
         if (volume.IsPaused || await cluster.PauseIfAheadAsync(observed, volume, ended))
         {
-            throw new CommandException(ExitCode.Busy, PauseRules.Paused(volume.Name));
+            throw PauseRules.Refusal(volume.Name);
         }
 
         try

@@ -146,7 +146,7 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
 
     private static VolumeRecord Unfilled(VolumeRecord volume) => volume switch
     {
-        { IsPaused: true } => throw new CommandException(ExitCode.Busy, PauseRules.Paused(volume.Name)),
+        { IsPaused: true } => throw PauseRules.Refusal(volume.Name),
         { Filling: null } =>
             throw new CommandException(ExitCode.Busy, $"volume {volume.Name} has its contents already"),
         _ => volume,

@@ -69,7 +69,7 @@ internal sealed class StandbyCreation(
 
     private Member MemberOf(string name, SourceView source) => State.Volume(name) switch
     {
-        { IsPaused: true } => throw new CommandException(ExitCode.Busy, PauseRules.Paused(name)),
+        { IsPaused: true } => throw PauseRules.Refusal(name),
         null or { Filling: StandbyRules.Filling } => new Member(name, source, null, null),
         { Role: SiteRole.Standby } => throw new CommandException(
             ExitCode.Busy, $"standby {name} already exists", "see 'qublk standby list'")

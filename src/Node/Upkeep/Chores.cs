@@ -24,6 +24,9 @@ internal sealed class Chores(ControlOptions options)
 {
     private const long WholeForMs = 600_000;
 
+    // This node's clock may be the wrong one, and forgetting a failover raises the level for good.
+    private const long MisdatedMs = 30_000;
+
     private readonly JobBackoff _backoff = new(options.PatienceMs);
     private UpkeepFacts _facts = null!;
     private Dictionary<(uint Node, string Disk), long> _badSinceMs = [];
@@ -77,7 +80,7 @@ internal sealed class Chores(ControlOptions options)
                 ? FinishDeletion(goal) : null;
         }
 
-        if (_facts.Leads && HasMisdatedFailover(volume) &&
+        if (goal.HasHeld("misdated", _facts.Leads && HasMisdatedFailover(volume), MisdatedMs) &&
             !goal.Observed.Nodes.Any(node => node.Level < ClusterRules.PauseLevel))
         {
             var forget = new ChangeVolume(volume.Name, volume.Version) { ForgetsFailovers = true };

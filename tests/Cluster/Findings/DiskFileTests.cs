@@ -162,7 +162,7 @@ public sealed class DiskFileTests
             string[] options = ["--mount-at", $"{owner.Mount}2", "--name", "x"];
             (await owner.RunAsync([.. Qublk.Command, "disk", "add", owner.Image, .. options]))
                 .Refused(6, "belongs to disk pool");
-            Assert.Empty(await File.ReadAllTextAsync(owner.Fstab));
+            Assert.False(File.Exists(owner.Fstab));
             await Wait.UntilAsync(async () => await owner.LoopAsync("NAME") == "", () => "it stays attached");
             Assert.True(await owner.ChangesAsync());
         });
