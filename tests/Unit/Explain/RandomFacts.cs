@@ -137,7 +137,10 @@ internal sealed class RandomFacts(int[] choices)
             Node = Among("alpha", "alpha", "beta", "nobody"), Device = Among("/dev/ublkb0", null),
             Nbd = Among(null, "nbd"), Problem = Among(null, "no driver"),
             Nvme = Pick(4) < 3 ? null
-                : NvmeScenarios.ViewOf(Among(2000, 0), (NvmePathState)Pick(5), (NvmePathState)Pick(5)),
+                : NvmeScenarios.ViewOf(Among(2000, 0), (NvmePathState)Pick(5), (NvmePathState)Pick(5)) with
+                {
+                    RefusedAddress = Among(null, "192.0.2.2"),
+                },
             OnQuorumLoss = Among<QuorumLossPolicy?>(null, QuorumLossPolicy.Suspend, QuorumLossPolicy.Error),
         },
     };
