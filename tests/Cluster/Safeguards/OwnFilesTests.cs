@@ -1,4 +1,5 @@
 using Ublk.ControlPlane.Contracts;
+using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Ublk.Uring.Native;
 using Xunit;
@@ -35,7 +36,9 @@ public sealed class OwnFilesTests
                     Directory.GetFiles(Path.Combine(alpha.Run, "live")).Single(), FileAccess.ReadWrite);
                 Assert.Equal(8, page.WriteAt(new byte[8], MountingInLivePage));
                 await alpha.StartAsync();
-                Assert.Contains("missing", (await alpha.DoAsync("disk", "list")).Output);
+                await Wait.UntilAsync(
+                    async () => (await alpha.DoAsync("status")).Output.Contains("is its disk mounted?"),
+                    () => "the daemon has not checked the disk");
                 await alpha.KillAsync();
             }
 
