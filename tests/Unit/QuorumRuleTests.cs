@@ -20,6 +20,14 @@ public sealed class QuorumRuleTests
         Assert.Equal(promise, rule.PromiseQuorum);
     }
 
+    [Theory]
+    [InlineData(0, 1)]
+    [InlineData(2, 2)]
+    [InlineData(3, 2)]
+    [InlineData(1000, 501)]
+    public void AMajorityIsMoreThanHalfOfAnyNumber(int members, int majority) =>
+        Assert.Equal(majority, QuorumRule.MajorityOf(members));
+
     [Fact]
     public void AnyWriteQuorumMeetsAnyRecoveryQuorum()
     {

@@ -1,4 +1,5 @@
 using Ublk.Replication.Snapshots;
+using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Control;
 
@@ -17,7 +18,8 @@ internal static class CutAgreement
     /// </summary>
     public static T[] OfOneDigest<T>(IReadOnlyList<T> cuts, Func<T, string?> digestOf) =>
     [
-        .. cuts.GroupBy(digestOf, StringComparer.Ordinal).Where(equal => 2 * equal.Count() > cuts.Count)
+        .. cuts.GroupBy(digestOf, StringComparer.Ordinal)
+            .Where(equal => equal.Count() >= QuorumRule.MajorityOf(cuts.Count))
             .SelectMany(equal => equal),
     ];
 }

@@ -2,6 +2,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
+using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Control;
 
@@ -47,7 +48,7 @@ internal sealed record FailoverForecast(
     {
         uint[] voters = [.. now.Voters.Where(one => one != lost && live.Any(node => node.Beat.Node == one))];
         Dictionary<string, (uint?, long)> takeOvers = new(StringComparer.Ordinal);
-        if (voters.Length <= now.Voters.Count / 2)
+        if (voters.Length < QuorumRule.MajorityOf(now.Voters.Count))
         {
             return new FailoverForecast(null, takeOvers, []);
         }

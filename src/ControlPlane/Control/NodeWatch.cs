@@ -1,5 +1,6 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Control;
 
@@ -194,7 +195,7 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
             }
         }
 
-        return heard > _voters.Count / 2;
+        return heard >= QuorumRule.MajorityOf(_voters.Count);
     }
 
     private Seen Of(uint node)

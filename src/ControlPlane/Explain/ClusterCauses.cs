@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Explain;
 
@@ -18,7 +19,7 @@ internal static class ClusterCauses
         if (!s.Facts.MetadataAnswer)
         {
             List<NodeView> silent = [.. s.Voters.Where(node => !node.IsReachable)];
-            int needed = s.Voters.Count / 2 + 1;
+            int needed = QuorumRule.MajorityOf(s.Voters.Count);
             string who = silent.Count == 0 ? $"node {s.Facts.AskedNode} cannot reach a leader"
                 : $"{needed} of {s.Voters.Count} metadata voters must answer; unreachable: " +
                 $"{Phrase.And(silent.Select(NodeTitle.Of))}";
@@ -45,8 +46,8 @@ internal static class ClusterCauses
     {
         int voters = s.Voters.Count;
         List<NodeView> silent = [.. s.Voters.Where(node => !node.IsReachable)];
-        if (s.Facts.MetadataAnswer && silent.Count > 0 && voters - silent.Count == voters / 2 + 1 &&
-            !ExclusionCauses.LacksVoter(s))
+        if (s.Facts.MetadataAnswer && silent.Count > 0 &&
+            voters - silent.Count == QuorumRule.MajorityOf(voters) && !ExclusionCauses.LacksVoter(s))
         {
             yield return Findings.Of(FindingCode.LeaderAtRisk, Severity.Note,
                 $"only {voters - silent.Count} of {voters} metadata voters answer: if one more fails, the " +

@@ -1,16 +1,19 @@
 using Ublk.ControlPlane.Metadata;
+using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Explain;
 
 /// <summary>A quorum group of replicas, with counts of its members by state.</summary>
 internal sealed class GroupStanding
 {
+    private readonly QuorumRule _rule;
+
     /// <summary>Counts a group.</summary>
     /// <param name="replicas">All replicas of the volume, including the members.</param>
     public GroupStanding(GroupRecord group, IEnumerable<ReplicaStanding> replicas)
     {
         Members = [.. replicas.Where(replica => group.Replicas.Contains(replica.Id))];
-        WriteQuorum = group.WriteQuorum;
+        _rule = group.Rule();
     }
 
     public IReadOnlyList<ReplicaStanding> Members { get; }
@@ -19,13 +22,13 @@ internal sealed class GroupStanding
     public int Replicas => Members.Count;
 
     /// <summary>W: needed to acknowledge.</summary>
-    public int WriteQuorum { get; }
+    public int WriteQuorum => _rule.WriteQuorum;
 
     /// <summary>R = N + 1 - W: together they have every acknowledged write.</summary>
-    public int RecoveryQuorum => Replicas + 1 - WriteQuorum;
+    public int RecoveryQuorum => _rule.RecoveryQuorum;
 
     /// <summary>max(R, W): needed to attach.</summary>
-    public int PromiseQuorum => Math.Max(RecoveryQuorum, WriteQuorum);
+    public int PromiseQuorum => _rule.PromiseQuorum;
 
     public int InSync => Members.Count(replica => replica.IsInSync);
 

@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Explain;
 
@@ -51,7 +52,7 @@ internal sealed class NodeAbsence(
             .. voters.Where(one => one.Id != node.Id &&
                 (!one.IsReachable || one.MaintenanceSince is not null || one.Level < level)),
         ];
-        if (!node.IsVoter || voters.Length - away.Length - 1 > voters.Length / 2)
+        if (!node.IsVoter || voters.Length - away.Length - 1 >= QuorumRule.MajorityOf(voters.Length))
         {
             return null;
         }

@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Explain;
 
@@ -102,7 +103,7 @@ internal static class QuorumCauses
         {
             string then = s.Facts.OnQuorumLoss == QuorumLossPolicy.Suspend
                 ? "suspends its writes" : "makes its writes fail";
-            int majority = group.Replicas / 2 + 1;
+            int majority = QuorumRule.MajorityOf(group.Replicas);
             (string mend, Advice command) = majority < group.Replicas
                 ? ($"A write quorum of {majority} would be enough.",
                     WhenWritten(s, OperatorCommand.SetQuorum(s.Volume, majority)))

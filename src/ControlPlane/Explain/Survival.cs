@@ -1,5 +1,6 @@
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Runtime;
+using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Explain;
 
@@ -72,5 +73,6 @@ internal sealed record Survival(Blocker Blocker, IReadOnlyList<ReplicaStanding> 
         : replica is { IsVoided: false, Fault: ReplicaFault.None, View.MissingRegions: null or 0 };
 
     private static bool HasMajorityWithout(VolumeSituation s, string node) =>
-        s.Voters.Count(voter => voter.IsReachable && voter.Name != node) > s.Voters.Count / 2;
+        s.Voters.Count(voter => voter.IsReachable && voter.Name != node) >=
+            QuorumRule.MajorityOf(s.Voters.Count);
 }

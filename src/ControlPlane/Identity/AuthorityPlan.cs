@@ -1,3 +1,5 @@
+using Ublk.Replication.State;
+
 namespace Ublk.ControlPlane.Identity;
 
 /// <summary>An authority of the cluster's <see cref="AuthorityLine"/>.</summary>
@@ -89,7 +91,7 @@ internal sealed class AuthorityPlan(IReadOnlyList<AuthorityTerm> line)
         string? Among(IEnumerable<PolledMember> group)
         {
             string?[] doubts = [.. group.Select(DoubtOf)];
-            return 2 * doubts.Count(doubt => doubt is null) > doubts.Length
+            return doubts.Count(doubt => doubt is null) >= QuorumRule.MajorityOf(doubts.Length)
                 ? null : doubts.OfType<string>().FirstOrDefault();
         }
 

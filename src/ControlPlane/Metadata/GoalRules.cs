@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -36,7 +37,8 @@ internal static class GoalRules
     /// The fewest replicas that a new volume may begin with: as few as it would go on with.
     /// </summary>
     public static int LeastOf(ReplicaGoal goal, DegradePolicy degrade) => degrade == DegradePolicy.Auto
-        ? Math.Min(goal.WriteQuorum, goal.Replicas + 1 - goal.WriteQuorum) : goal.WriteQuorum;
+        ? Math.Min(goal.WriteQuorum, QuorumRule.RecoveryOf(goal.Replicas, goal.WriteQuorum))
+        : goal.WriteQuorum;
 
     /// <summary>
     /// The goal after a change of the number or the quorum; null if the volume has no number.

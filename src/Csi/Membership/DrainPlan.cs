@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Replication.State;
 
 namespace Ublk.Csi.Membership;
 
@@ -56,7 +57,8 @@ internal sealed class DrainPlan(
     // Enough for a write, and for the next attach.
     private static int NeededBy(VolumeView volume)
     {
-        int writing = volume.WriteQuorum, attaching = volume.Replicas.Count(one => one.Decides) + 1 - writing;
+        int writing = volume.WriteQuorum;
+        int attaching = QuorumRule.RecoveryOf(volume.Replicas.Count(one => one.Decides), writing);
         return volume is { Degrade: DegradePolicy.Auto, IsLatched: not true }
             ? Math.Min(writing, attaching) : Math.Max(writing, attaching);
     }
@@ -259,7 +261,7 @@ internal sealed class DrainPlan(
         string[] others =
             [.. from one in members where one.View.IsVoter && one.Name != member.Name select one.Name];
         string[] away = Array.FindAll(others, _away.Contains);
-        if (!member.View.IsVoter || others.Length - away.Length > VoterPlan.Three / 2)
+        if (!member.View.IsVoter || others.Length - away.Length >= QuorumRule.MajorityOf(VoterPlan.Three))
         {
             return null;
         }

@@ -102,7 +102,7 @@ internal sealed record DrillRoles
             Others = scenario switch
             {
                 { Moves: true } => [.. away.Take(1)],
-                { Harm: Harm.QuorumLost } => [.. away.Take(replicas.Length - quorum + 1)],
+                { Harm: Harm.QuorumLost } => [.. away.Take(QuorumRule.RecoveryOf(replicas.Length, quorum))],
                 _ => [target],
             },
         };

@@ -47,6 +47,6 @@ internal sealed class FullCopies(VolumeRecord volume, ObservedCluster observed)
         GroupRecord group = volume.Configuration.Group;
         return volume.Replicas.Where(replica => group.Replicas.Contains(replica.Id)).Select(On)
             .OfType<SnapshotFit>().OrderBy(fit => fit.Count)
-            .ElementAtOrDefault(group.Replicas.Count - group.WriteQuorum);
+            .ElementAtOrDefault(group.Rule().RecoveryQuorum - 1);
     }
 }

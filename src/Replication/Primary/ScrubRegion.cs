@@ -363,7 +363,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
                 same = same.Set(other, DigestOf(place, block).SequenceEqual(DigestOf(other, block)));
             }
 
-            if (2 * (same & voters).Count > voters.Count)
+            if ((same & voters).Count >= QuorumRule.MajorityOf(voters.Count))
             {
                 return same;
             }

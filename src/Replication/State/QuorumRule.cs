@@ -31,7 +31,7 @@ public readonly record struct QuorumRule
     public int WriteQuorum { get; }
 
     /// <summary>R = N − W + 1: replicas whose claims a recovery needs.</summary>
-    public int RecoveryQuorum => Replicas - WriteQuorum + 1;
+    public int RecoveryQuorum => RecoveryOf(Replicas, WriteQuorum);
 
     /// <summary>
     /// Promises that a new primary needs before it changes any data: max(R, W), so that two candidates cannot
@@ -45,5 +45,11 @@ public readonly record struct QuorumRule
 
     /// <summary>The usual rule: a majority, N/2 + 1.</summary>
     /// <param name="replicas">N, 1 to 7.</param>
-    public static QuorumRule Majority(int replicas) => new(replicas, replicas / 2 + 1);
+    public static QuorumRule Majority(int replicas) => new(replicas, MajorityOf(replicas));
+
+    /// <summary>More than half of any number of members, such as the voters of the metadata.</summary>
+    public static int MajorityOf(int members) => members / 2 + 1;
+
+    /// <summary>The <see cref="RecoveryQuorum"/> for counts from a report, which may make no rule.</summary>
+    public static int RecoveryOf(int replicas, int writeQuorum) => replicas - writeQuorum + 1;
 }

@@ -81,7 +81,7 @@ internal static class VolumeConditions
             new[] { volume.Configuration.Group, volume.Configuration.Next }.OfType<GroupRecord>())
         {
             int count = group.Replicas.Count;
-            int needed = Math.Max(group.WriteQuorum, isServing ? 0 : count + 1 - group.WriteQuorum);
+            int needed = isServing ? group.WriteQuorum : group.Rule().PromiseQuorum;
             int usable = group.Replicas.Select(placeOf).Count(place => isServing
                 ? place is { Stage: ReplicaStage.InSync } or
                     { Stage: ReplicaStage.Resyncing, CountsWhereWhole: true }
