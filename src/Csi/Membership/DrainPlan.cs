@@ -1,7 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Replication.State;
+using QuorumRule = Ublk.Replication.State.QuorumRule;
 
 namespace Ublk.Csi.Membership;
 
