@@ -226,7 +226,18 @@ groups:
           description: Its automatic renewal has not happened. If it has expired, restart that node's daemon.
           command: qublk node rotate {{ $labels.node }}
 
-      # No finding stands for the last three, so their codes are their own.
+      # No finding stands for the last four, so their codes are their own.
+      - alert: QublkAccessExpires
+        expr: min by (job, access) (qublk_expiring_access_timestamp_seconds)
+        for: 5m
+        labels:
+          severity: warning
+          code: access-expires
+        annotations:
+          summary: Access {{ $labels.access }} expires soon, or has expired.
+          description: Give its client or standby a new access. The command says when, and how.
+          command: qublk status
+
       # A detached volume cannot be scrubbed, and a single replica has nothing to be compared with.
       - alert: QublkScrubOverdue
         expr: |

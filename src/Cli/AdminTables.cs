@@ -56,7 +56,8 @@ internal static class AdminTables
                 NotRenewed(node));
         }
 
-        foreach (string problem in cluster.Nodes.SelectMany(ProblemsOf))
+        foreach (string problem in cluster.Nodes.SelectMany(ProblemsOf)
+            .Concat(cluster.ExpiringAccesses?.Select(access => access.Describe()) ?? []))
         {
             output.Say(problem);
         }
@@ -403,6 +404,7 @@ internal static class AdminTables
     private static IEnumerable<string> ProblemsOf(NodeView node) => node.AllDisks()
         .Where(disk => disk.Problem is not null)
         .Select(disk => $"{disk.Title()} takes no new files, and so no new replicas ({disk.Problem})")
+        .Prepend(node.LogProblem is { } problem ? $"node {node.Name} does not vote: {problem}" : null)
         .Prepend(node.Duplicate).OfType<string>();
 
     private static string Place(string node, string? disk) => disk is null ? node : $"{node}/{disk}";
@@ -427,6 +429,7 @@ internal static class AdminTables
     private static string Role(NodeView node) => node switch
     {
         { IsLeader: true } => "leader",
+        { IsVoter: true, LogProblem: not null } => "failed voter",
         { IsVoter: true } => "voter",
         _ => None,
     };

@@ -298,6 +298,7 @@ async function leave() {
   await ok(() => api.DELETE("/v1/nodes/{name}/disks/{disk}", disk));
   assert.equal((await ok(() => api.POST("/v1/disks", { body: { path, class: "ssd" } }))).name, "data");
   await ok(() => api.POST("/v1/nodes/{name}/rotate", of(gamma.name)));
+  assert((await ok(() => api.POST("/v1/cluster/rotate"))).accesses.length > 0);
   assert((await ok(() => api.GET("/v1/events", { params: { query: { after: 0 } } }))).id > 0);
   const { records } = await ok(() => api.POST("/v1/nodes/{name}/audit", { ...of(alpha.name), body: {} }));
   assert(records.some((record) => record.access === "operate" && record.text.includes("/move")));

@@ -109,6 +109,7 @@ public sealed class RepeatTests
         await RepeatAsync(one, other, "node balance", isNeeded: false);
         await RepeatAsync(one, other, "node clean gamma", isNeeded: false);
         await AlwaysAsync(one, "node rotate gamma");
+        await AlwaysAsync(one, "cluster rotate");
     }
 
     private async Task ShareAsync(TestNode one, TestNode other)

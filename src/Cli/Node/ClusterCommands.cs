@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
 using Ublk.Cli.Help;
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 
@@ -35,7 +36,30 @@ internal static class ClusterCommands
             {
                 overcommit,
             }.Changes(session => SetAsync(session, new ClusterChange(session.Value(overcommit)))),
+            new Verb("rotate", "Replace the cluster's certificate authority and all nodes' keys",
+                "Use this after a voter's disk was lost or stolen, once that node is removed or replaced. " +
+                "All nodes must answer. I/O continues.",
+                examples: ["cluster rotate"])
+                .Changes(async session => session.Answer(
+                    isChanged: true, await session.Cluster.CallAsync(ClusterApi.RotateCluster, session.Ended),
+                    AdminJson.Default.RotationView, TellOfRotation)),
         }.AsksDaemon();
+    }
+
+    private static void TellOfRotation(RotationView rotation, Output output)
+    {
+        output.Say("the cluster has a new certificate authority, and its nodes trust the old ones no more");
+        foreach (string access in rotation.Accesses)
+        {
+            output.Say($"the file of access {access} still trusts an old authority; revoke it, and create " +
+                "it again");
+        }
+
+        foreach (string standby in rotation.Standbys)
+        {
+            output.Say($"each voter's disk has held the access of standby {standby}; replace it in the " +
+                $"source cluster, and then run: qublk standby set {standby} --from ACCESS");
+        }
     }
 
     private static async Task<int> SetAsync(AdminSession session, ClusterChange change)

@@ -4,6 +4,7 @@ using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
+using Ublk.ControlPlane.Raft;
 
 namespace Ublk.Cli.Node;
 
@@ -28,6 +29,8 @@ internal sealed record MetadataReport
     public long? LastTerm { get; init; }
     public long? LastIndex { get; init; }
     public long? CommittedIndex { get; init; }
+    /// <summary>Why its log cannot be used, so that the rest describes its copy; null if it can.</summary>
+    public string? LogProblem { get; init; }
 }
 
 /// <summary>The verbs for the metadata that a stopped node keeps.</summary>
@@ -41,6 +44,11 @@ internal static class MetadataCommands
     private static readonly Option<bool> s_yes = new("--yes")
     {
         Description = "Do not ask for a confirmation",
+    };
+
+    private static readonly Option<bool> s_fromCopy = new("--from-copy")
+    {
+        Description = "Use this node's copy of the metadata, because no voter has a usable log",
     };
 
     /// <summary>The command.</summary>
@@ -62,7 +70,7 @@ internal static class MetadataCommands
         command.Run(async (parse, output) =>
         {
             using NodeDirectory directory = Open(parse.GetValue(s_data)!, out NodeIdentity identity);
-            MetadataReport report = Report(identity, await ClusterRecovery.LookAsync(directory.MetadataPath));
+            MetadataReport report = Report(identity, await LookAsync(directory));
             if (output.IsJson)
             {
                 output.Text(JsonSerializer.Serialize(report, ReportJson.Default.MetadataReport));
@@ -81,34 +89,98 @@ internal static class MetadataCommands
     {
         var command = new Verb("recover", "Make a stopped node the only metadata voter",
             "Use this only after most voters are lost for good. Changes that only those voters had stored " +
-            "are lost.",
+            "are lost. Run it on the voter with the longest usable log ('qublk metadata show'). If there " +
+            "is none, add --from-copy, on the node with the highest revision.",
             examples: ["metadata recover --data /var/lib/qublk"])
         {
-            s_data, s_yes,
+            s_data, s_fromCopy, s_yes,
         };
         command.Run(async (parse, output) =>
         {
             using NodeDirectory directory = Open(parse.GetValue(s_data)!, out NodeIdentity identity);
-            MetadataFound found = await ClusterRecovery.LookAsync(directory.MetadataPath);
-            if (found.Log is not { LastIndex: > 0 })
-            {
-                throw new CommandException(ExitCode.BadImage,
-                    $"node {identity.Name} is not a metadata voter and has only a cached copy",
-                    $"recover on one of the voters: {Text(found.Voters)}");
-            }
-
+            MetadataFound found = await LookAsync(directory);
+            bool isFromCopy = parse.GetValue(s_fromCopy);
+            RequireSource(directory, found, isFromCopy);
             MetadataReport report = Report(identity, found);
             if (!parse.GetValue(s_yes))
             {
                 Confirm(report);
             }
 
+            if (isFromCopy)
+            {
+                await ClusterRecovery.RebuildLogAsync(
+                    directory.MetadataPath, found.State, identity.Address, TimeProvider.System);
+            }
+
             ClusterState state = await ClusterRecovery.RecoverAsync(
                 directory.MetadataPath, identity.Address, TimeProvider.System);
             Tell(output, report, state);
+            if (isFromCopy && !output.IsJson)
+            {
+                TellOfSecrets(output, state);
+            }
+
             return (int)ExitCode.Success;
         });
         return command;
+    }
+
+    private static async Task<MetadataFound> LookAsync(NodeDirectory directory)
+    {
+        try
+        {
+            return await ClusterRecovery.LookAsync(directory.MetadataPath);
+        }
+        catch (RaftException damage) when (damage.Error == RaftError.Directory)
+        {
+            return ClusterRecovery.LookAtCopy(directory.MetadataPath) with { LogProblem = damage.Message };
+        }
+    }
+
+    private static void RequireSource(NodeDirectory directory, MetadataFound found, bool isFromCopy)
+    {
+        NodeIdentity self = directory.Identity!;
+        bool hasLog = found is { Log.LastIndex: > 0, State.Cluster.Length: > 0 };
+        if (hasLog && isFromCopy)
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"node {self.Name} has a usable log, which holds more than its copy",
+                "repeat the command without --from-copy");
+        }
+
+        if (isFromCopy && found.State.Cluster.Length == 0)
+        {
+            throw new CommandException(ExitCode.BadImage,
+                $"node {self.Name} has no copy of the metadata", "run the command on another node");
+        }
+
+        if (!hasLog && !isFromCopy)
+        {
+            string[] others = [.. found.Voters.Where(voter => voter != self.Address)];
+            string problem = others.Length < found.Voters.Count ? $"node {self.Name} has lost its log"
+                : $"node {self.Name} is not a metadata voter and has only a cached copy";
+            string first = others is [] ? "no other voter is known, so"
+                : $"recover on one of the voters: {Text(others)}. If none has a usable log,";
+            throw new CommandException(ExitCode.BadImage,
+                found.LogProblem ?? problem, $"{first} run: {LogFault.RecoveryFromCopy(directory.Root)}");
+        }
+    }
+
+    private static void TellOfSecrets(Output output, ClusterState state)
+    {
+        output.Say("The copy had no secrets, so the cluster has a new certificate authority and no join " +
+            "tokens. Start all other nodes within a month, or replace them.");
+        if (state.Accesses.Count > 0)
+        {
+            output.Say("Remote clients do not know that authority. Revoke these accesses, and create them " +
+                $"again: {Phrase.And(state.Accesses.Select(access => access.Name))}.");
+        }
+
+        foreach (string volume in state.Standbys.Select(standby => standby.VolumesIn(state)[0].Name))
+        {
+            output.Say($"Standby {volume} needs its access file: qublk standby set {volume} --from ACCESS");
+        }
     }
 
     // Does not create a missing directory.
@@ -145,6 +217,7 @@ internal static class MetadataCommands
         LastTerm = found.Log?.LastTerm,
         LastIndex = found.Log?.LastIndex,
         CommittedIndex = found.Log?.CommittedIndex,
+        LogProblem = found.LogProblem,
     };
 
     private static string[] NewerVolumes(ClusterState kept, ClusterState seen) =>
@@ -168,7 +241,8 @@ internal static class MetadataCommands
         Row("nodes", $"{report.Nodes}");
         Row("volumes", $"{report.Volumes}");
         Row("voters", Text(report.Voters));
-        Row("last term", report.LastTerm is { } term ? $"{term}" : "not a voter: cached copy only");
+        string copyOnly = $"{report.LogProblem ?? "not a voter"}: cached copy only";
+        Row("last term", report.LastTerm is { } term ? $"{term}" : copyOnly);
         if (report.LastIndex is { } last)
         {
             Row("last index", $"{last}, of which {report.CommittedIndex} are known to be committed");
@@ -211,7 +285,8 @@ internal static class MetadataCommands
     {
         MetadataReport now = before with
         {
-            Revision = state.Revision, Voters = [before.Address], Volumes = state.Volumes.Count,
+            LogProblem = null, Revision = state.Revision, Voters = [before.Address],
+            Volumes = state.Volumes.Count,
             Nodes = state.Nodes.Count(node => node.Standing != NodeStanding.Removed),
         };
         if (output.IsJson)

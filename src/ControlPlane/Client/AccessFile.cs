@@ -82,6 +82,20 @@ internal sealed record AccessFile
             "use what this command prints on a node: qublk access create NAME --role read");
     }
 
+    /// <summary>Reads a text that was checked before; null if it is empty, or no access file.</summary>
+    public static AccessFile? Peek(string text)
+    {
+        try
+        {
+            return text.Contains('{', StringComparison.Ordinal)
+                ? JsonSerializer.Deserialize(text.TrimStart('\uFEFF'), s_json.AccessFile) : null;
+        }
+        catch (JsonException)
+        {
+            return null;
+        }
+    }
+
     public string Text() => JsonSerializer.Serialize(this, s_json.AccessFile);
 
     /// <summary>The client's certificate with its key.</summary>

@@ -62,6 +62,7 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(NodeView))]
 [JsonSerializable(typeof(VolumeView))]
 [JsonSerializable(typeof(ClusterView))]
+[JsonSerializable(typeof(RotationView))]
 [JsonSerializable(typeof(JobView))]
 [JsonSerializable(typeof(Explanation))]
 [JsonSerializable(typeof(BenchSurvey))]

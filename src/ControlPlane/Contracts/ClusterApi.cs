@@ -16,6 +16,15 @@ internal static class ClusterApi
     public static Endpoint<ClusterChange, ClusterView> ChangeCluster { get; } =
         new($"PATCH /v1/cluster", RequestRules.Checked);
 
+    /// <summary>Replace the certificate authority and the keys of all nodes</summary>
+    /// <remarks>
+    /// If a node does not answer, the request fails, and the old authorities stay trusted until it is
+    /// repeated. Access files go on working, but trust the old authorities until they are created again.
+    /// </remarks>
+    /// <value>The accesses whose files name the old authorities</value>
+    public static Endpoint<Nothing, RotationView> RotateCluster { get; } =
+        new($"POST /v1/cluster/rotate") { Status = HttpStatusCode.OK };
+
     /// <summary>Get a job once it is newer than the given version, or after some seconds</summary>
     /// <value>The job</value>
     public static Endpoint<Nothing, JobView> Job { get; } =

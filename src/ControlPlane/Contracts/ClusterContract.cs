@@ -37,6 +37,14 @@ internal sealed record ClusterView
     /// <summary>Its volumes.</summary>
     public required IReadOnlyList<VolumeView> Volumes { get; init; }
 
+    /// <summary>The accesses that expire soon; absent for none.</summary>
+    public IReadOnlyList<ExpiringAccess>? ExpiringAccesses { get; init; }
+
     /// <summary>This node's running and recently finished jobs.</summary>
     public required IReadOnlyList<JobView> Jobs { get; init; }
 }
+
+/// <summary>What is left to do after the authority was replaced.</summary>
+/// <param name="Accesses">The accesses whose files still trust the old authorities.</param>
+/// <param name="Standbys">The standbys whose access files every voter has stored.</param>
+internal sealed record RotationView(IReadOnlyList<string> Accesses, IReadOnlyList<string> Standbys);

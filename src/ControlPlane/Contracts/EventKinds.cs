@@ -25,6 +25,7 @@ internal static class EventKinds
         "notify-skipped", "snapshot-dropped", "snapshot-unreadable",
         "snapshot-missed", "backup-failed", "backup-overdue", "backup-stranded", "trial-failed", "excluded",
         "node-duplicated", "disk-unwritable", "snapshot-damaged", "snapshot-not-copied", "backup-moved",
+        "metadata-log-failed", "remote-access-expires",
         "released", "standby-failed", "standby-diverged", "standby-promoted", "volume-demoted",
     ];
 
@@ -38,7 +39,7 @@ internal static class EventKinds
         "drill-begun", "drill-proven", "drill-aborted", "drill-ended", "drill-undone", "drill-in-sync",
         "drill-verdict", "notify-test", "remote-call", "remote-refused", "snapshot-created",
         "snapshot-deleted", "snapshot-abandoned", "backup-done", "trial-passed", "snapshot-copied",
-        "snapshot-adopted", "standby-created",
+        "snapshot-adopted", "standby-created", "authority-rotated",
     ];
 
     // Notes that end a trouble, each with the trouble's kind.
@@ -49,6 +50,7 @@ internal static class EventKinds
         ["quorum-restored"] = "quorum-lost",
         ["host-back"] = "host-silent",
         ["metadata-has-leader"] = "metadata-no-leader",
+        ["metadata-log-recovered"] = "metadata-log-failed",
         ["replica-in-sync"] = "replica-out-of-sync",
         ["replica-recovered"] = "replica-failed",
         ["disk-not-full"] = "disk-full",

@@ -32,6 +32,9 @@ internal sealed record Heartbeat
     /// <summary>The names of its disks that do not work; null for none.</summary>
     public IReadOnlyList<string>? BadDisks { get; init; }
 
+    /// <summary>Why its log does not run, if it is a voter; otherwise null.</summary>
+    public LogFault? LogFault { get; init; }
+
     /// <summary>The volumes whose NVMe host is connected to it; null if it does not serve NVMe/TCP.</summary>
     public HashSet<string>? NvmePaths { get; init; }
 

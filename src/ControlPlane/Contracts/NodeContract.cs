@@ -69,6 +69,11 @@ internal sealed record NodeView
     /// <summary>Whether it keeps the cluster's metadata.</summary>
     public required bool IsVoter { get; init; }
 
+    /// <summary>
+    /// Why this voter's log does not run, and what mends it; absent if it runs. It does not vote meanwhile.
+    /// </summary>
+    public string? LogProblem { get; init; }
+
     /// <summary>Whether it is the metadata leader.</summary>
     public required bool IsLeader { get; init; }
 
@@ -118,6 +123,9 @@ internal sealed record NodeView
 
     /// <summary>Names both daemons, if a second one had its identity in the last hour; else null.</summary>
     public string? Duplicate { get; init; }
+
+    /// <summary>Whether it counts for the metadata's majority now.</summary>
+    public bool Votes() => IsVoter && IsReachable && LogProblem is null;
 
     /// <summary>Replica files on it that belong to no volume of the cluster.</summary>
     public IReadOnlyList<string> Orphans { get; set; } = [];

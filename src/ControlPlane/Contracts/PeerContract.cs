@@ -257,6 +257,9 @@ internal sealed record NodeReport
     /// <summary>Why certificate renewal keeps failing; null if there is no problem.</summary>
     public string? CertificateProblem { get; init; }
 
+    /// <inheritdoc cref="NodeView.LogProblem"/>
+    public string? LogProblem { get; init; }
+
     public string? Disk { get; init; }
 
     /// <summary>Its disks, of which the figures above are the sums; null from an older release.</summary>
@@ -402,6 +405,7 @@ internal sealed record LeaderHint(string? Leader);
 [JsonSerializable(typeof(LeaderHint))]
 [JsonSerializable(typeof(Heartbeat))]
 [JsonSerializable(typeof(Nothing))]
+[JsonSerializable(typeof(AuthorityChange))]
 [JsonSerializable(typeof(Problem))]
 [JsonSerializable(typeof(CommandAnswer))]
 internal sealed partial class PeerJson : JsonSerializerContext;

@@ -47,6 +47,10 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     /// <inheritdoc cref="Heartbeat.BadDisks"/>
     public IReadOnlyList<string> BadDisksOf(uint node) => _watch.BeatOf(node)?.BadDisks ?? [];
 
+    /// <inheritdoc cref="SynchronizedController.LogFaultOf"/>
+    public LogFault? LogFaultOf(uint node, long nowMs) =>
+        _watch.IsThere(node, nowMs) ? _watch.BeatOf(node)?.LogFault : null;
+
     /// <summary>Whether a decision may become due before the next heartbeat.</summary>
     public bool IsAlert(long nowMs) => _watch.IsAnyLate(nowMs);
 

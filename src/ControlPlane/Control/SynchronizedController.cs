@@ -79,6 +79,15 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         }
     }
 
+    /// <summary>Why a voter's log does not run; null if it does, or if the node is not heard now.</summary>
+    public LogFault? LogFaultOf(uint node)
+    {
+        lock (_lock)
+        {
+            return _controller.LogFaultOf(node, NowMs);
+        }
+    }
+
     /// <summary>The disks that did not work at a node's last heartbeat.</summary>
     public IReadOnlyList<string> BadDisksOf(uint node)
     {

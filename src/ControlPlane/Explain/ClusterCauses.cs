@@ -11,7 +11,7 @@ internal static class ClusterCauses
 
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =
-        [NoLeader, Duplicated, CertificateExpired, CertificateNotRenewed, CertificateExpires,
+        [NoLeader, VoterFailed, Duplicated, CertificateExpired, CertificateNotRenewed, CertificateExpires,
             DiskUnwritable, DiskNearlyFull, AtRisk, DiskShort, Unseen, Versions, Orphans];
 
     private static IEnumerable<Finding> NoLeader(VolumeSituation s)
@@ -20,7 +20,9 @@ internal static class ClusterCauses
         {
             List<NodeView> silent = [.. s.Voters.Where(node => !node.IsReachable)];
             int needed = QuorumRule.MajorityOf(s.Voters.Count);
-            string who = silent.Count == 0 ? $"node {s.Facts.AskedNode} cannot reach a leader"
+            string cause = s.Voters.Count(node => node.Votes()) < needed ? "too few voters have a running log"
+                : $"node {s.Facts.AskedNode} cannot reach a leader";
+            string who = silent.Count == 0 ? cause
                 : $"{needed} of {s.Voters.Count} metadata voters must answer; unreachable: " +
                 $"{Phrase.And(silent.Select(NodeTitle.Of))}";
             string mend = silent.Count == 0 ? "Check the state of the metadata."
@@ -32,6 +34,13 @@ internal static class ClusterCauses
                 OperatorCommand.StartOneOf(silent));
         }
     }
+
+    private static IEnumerable<Finding> VoterFailed(VolumeSituation s) =>
+        s.Voters.Where(node => node.LogProblem is not null).Select(node => Findings.Of(
+            FindingCode.VoterFailed, Severity.Warning,
+            $"node {node.Name} does not vote on the metadata, because its log does not run: " +
+            $"{Phrase.OneLine(node.LogProblem!)}. I/O is not affected.",
+            OperatorCommand.ShowNode(node.Name)));
 
     private static IEnumerable<Finding> Duplicated(VolumeSituation s) =>
         s.Nodes.Union(s.Voters).Where(node => node.Duplicate is not null).Select(node => Findings.Of(

@@ -377,6 +377,10 @@ internal static partial class FindingCode
     /// <remarks>Run <c>systemctl start qublk</c> on stopped voters. Check <c>qublk status</c>.</remarks>
     public const string NoLeader = "metadata-no-leader";
 
+    /// <summary>A voter's log is damaged, missing or unwritable. It serves I/O, but does not vote.</summary>
+    /// <remarks><c>qublk node show NODE</c> gives the cause and the remedy. Keep the log's files.</remarks>
+    public const string VoterFailed = "metadata-voter-failed";
+
     /// <summary>Just enough metadata voters answer. Losing one more blocks all changes.</summary>
     /// <remarks>Start the unreachable voters. Check <c>qublk status</c>.</remarks>
     public const string LeaderAtRisk = "metadata-one-loss-from-stopping";

@@ -73,6 +73,6 @@ internal sealed record Survival(Blocker Blocker, IReadOnlyList<ReplicaStanding> 
         : replica is { IsVoided: false, Fault: ReplicaFault.None, View.MissingRegions: null or 0 };
 
     private static bool HasMajorityWithout(VolumeSituation s, string node) =>
-        s.Voters.Count(voter => voter.IsReachable && voter.Name != node) >=
+        s.Voters.Count(voter => voter.Votes() && voter.Name != node) >=
             QuorumRule.MajorityOf(s.Voters.Count);
 }

@@ -67,11 +67,14 @@ internal sealed class ClusterTrust(
         IsIssued(certificate, []) && ClusterAuthority.NodeOf(certificate) is { } node &&
         state().Node(node.Value) is { } member && !IsKeyOf(member, certificate) ? member : null;
 
-    // Cached per certificate object, which a connection keeps and which never changes. Expiry is checked
-    // separately so that it can be reported. The start time is not checked: the cluster knows the key, and a
-    // host whose clock is behind after a power cut must still reach the others.
-    private bool IsIssued(X509Certificate2 certificate, X509Certificate2Collection chain)
+    /// <summary>
+    /// Whether a trusted authority has issued a certificate. Expiry is checked separately so that it can be
+    /// reported. The start time is not checked: the cluster knows the key, and a host whose clock is behind
+    /// after a power cut must still reach the others.
+    /// </summary>
+    public bool IsIssued(X509Certificate2 certificate, X509Certificate2Collection chain)
     {
+        // Cached per certificate object, which a connection keeps and which never changes.
         if (_issued.TryGetValue(certificate, out _))
         {
             return true;

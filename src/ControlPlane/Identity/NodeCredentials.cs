@@ -51,6 +51,9 @@ internal sealed class NodeCredentials
     /// <summary>The validity period of its certificate.</summary>
     public CertificateLife Life => CertificateLife.Of(_shown.TargetCertificate);
 
+    /// <summary>Whether the authority of its certificate was dropped, so that peers refuse it.</summary>
+    public bool IsOrphaned => !Trust.IsIssued(_shown.TargetCertificate, []);
+
     /// <summary>A message that says why certificate renewal keeps failing; otherwise null.</summary>
     public string? Problem
     {

@@ -42,9 +42,10 @@ internal sealed class RenewalPlan
     private Failure? _failure;
 
     /// <summary>Whether to ask for another certificate now.</summary>
-    public bool IsDue(CertificateLife life, DateTimeOffset now)
+    /// <param name="isOrphaned">Whether the certificate's authority is trusted no longer.</param>
+    public bool IsDue(CertificateLife life, DateTimeOffset now, bool isOrphaned = false)
     {
-        bool isOld = life.IsOld(now) || life.IsAhead(now);
+        bool isOld = isOrphaned || life.IsOld(now) || life.IsAhead(now);
         return isOld && (_failure is not { } last ||
             now < last.At || now - last.At >= PauseOf(last, life, now));
     }

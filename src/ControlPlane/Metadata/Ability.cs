@@ -45,5 +45,7 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(ClusterRules.NvmeLevel, "nvme", "volume attach --nvme"),
         new(ClusterRules.PauseLevel, "pause", "paused standbys and restores after metadata recover"),
         new(ClusterRules.PauseLevel, "nvme-machine", "refusing a second machine with an NVMe host's NQN"),
+        new(ClusterRules.PauseLevel, "old-age",
+            "cluster rotate; removed nodes and deleted snapshots count for no limit"),
     ];
 }

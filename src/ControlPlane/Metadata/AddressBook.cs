@@ -82,10 +82,16 @@ internal sealed class AddressBook(string? directory, Func<ClusterState> state)
     {
         lock (_lock)
         {
+            // The numbers of nodes only rise, so a lower one without a record belongs to a forgotten node.
+            HashSet<uint> known = [.. state().Nodes.Select(node => node.Id)];
+            uint last = known.DefaultIfEmpty().Max();
+            bool MayExist(NodeContact one) => known.Count == 0 || known.Contains(one.Node) ||
+                (one.Node > last && one.Node - last <= ClusterRules.MaxNodes);
+
             // An older release passes a contact on without the members that it does not know.
             NodeContact[] merged =
             [
-                .. _contacts.Concat(heard.Where(IsValid)).OrderBy(one => one.Node)
+                .. _contacts.Concat(heard.Where(IsValid)).Where(MayExist).OrderBy(one => one.Node)
                     .ThenByDescending(one => one.Version).ThenBy(one => one.Nvme is null)
                     .DistinctBy(one => one.Node),
             ];
@@ -101,7 +107,7 @@ internal sealed class AddressBook(string? directory, Func<ClusterState> state)
     }
 
     private static bool IsValid(NodeContact? contact) =>
-        contact is { Node: <= ClusterRules.MaxNodes, Address: { } address } &&
+        contact is { Address: { } address } &&
         NodePorts.Normalize(address) == address &&
         (contact.DataAddress is not { } data || NodePorts.Normalize(data) == data);
 
@@ -134,7 +140,7 @@ internal sealed class AddressBook(string? directory, Func<ClusterState> state)
                 UnixFileMode.UserRead | UnixFileMode.UserWrite);
             return true;
         }
-        catch (IOException)
+        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
             return false;
         }

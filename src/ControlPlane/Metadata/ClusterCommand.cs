@@ -129,7 +129,12 @@ internal sealed record RevokeToken(string Token) : ClusterCommand;
 /// <param name="SecretHash">SHA-256 of the secret that the node has shown.</param>
 /// <param name="NowMs">Unix time in milliseconds, by the proposer's clock.</param>
 internal sealed record AdmitNode(string Token, string SecretHash, long NowMs, NodeSpecification Node)
-    : ClusterCommand;
+    : ClusterCommand
+{
+    /// <summary>Whether the records of removed nodes are dropped, to make room.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool ForgetsRemoved { get; init; }
+}
 
 /// <summary>Changes a node; null properties stay unchanged.</summary>
 /// <param name="Version">The expected version of the record.</param>

@@ -9,11 +9,12 @@ namespace Ublk.ControlPlane.Metadata;
 internal sealed record SavedState(int Version, ClusterState State);
 
 /// <summary>The state machine that builds the cluster state from the log.</summary>
-internal sealed class ClusterLog(NewestState newest) : IReplicatedMachine
+/// <param name="first">The state before the first entry; null for that without a cluster.</param>
+internal sealed class ClusterLog(NewestState newest, ClusterState? first = null) : IReplicatedMachine
 {
     private const int Version = 1;
 
-    private volatile ClusterState _state = ClusterState.Empty;
+    private volatile ClusterState _state = first ?? ClusterState.Empty;
 
     /// <summary>The state after all commands that were applied here.</summary>
     public ClusterState State => _state;

@@ -4,9 +4,9 @@ namespace Ublk.ControlPlane.Metadata;
 internal static partial class ClusterMachine
 {
     private static Change Apply(ClusterState state, RecordSnapshots record) =>
-        ApplyAll(state, record.Snapshots, (now, one) => Add(now, one, record.IsAdoption));
+        ApplyAll(state, record.Snapshots, (now, one) => Add(now, one, record));
 
-    private static Change Add(ClusterState state, NewSnapshot added, bool isAdoption)
+    private static Change Add(ClusterState state, NewSnapshot added, RecordSnapshots record)
     {
         if (added.Snapshot is not { Copies.Count: > 0, Digest: not null, Mark: not null } snapshot ||
             !ClusterRules.IsId(snapshot.Id) || ClusterRules.ProblemOfName(snapshot.Name) is not null)
@@ -26,7 +26,7 @@ internal static partial class ClusterMachine
         }
 
         string title = $"{volume.Name}@{snapshot.Name}";
-        if (isAdoption)
+        if (record.IsAdoption)
         {
             return Added();
         }
@@ -36,8 +36,9 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Exists, $"snapshot {title} exists already; choose another name");
         }
 
-        if (volume.Snapshots.Count() >= SnapshotRecord.MaxOfVolume ||
-            state.Volumes.Sum(one => one.AllSnapshots.Count) >= SnapshotRecord.MaxOfCluster)
+        int all = state.Volumes.Sum(
+            one => record.IgnoresDeleted ? one.Snapshots.Count() : one.AllSnapshots.Count);
+        if (volume.Snapshots.Count() >= SnapshotRecord.MaxOfVolume || all >= SnapshotRecord.MaxOfCluster)
         {
             return Change.Not(CommandStatus.Refused,
                 $"snapshot {title} was not taken: a volume has at most {SnapshotRecord.MaxOfVolume} " +
@@ -83,7 +84,9 @@ internal static partial class ClusterMachine
         WithSnapshots(state, volume, volume.AllSnapshots.Select(one =>
             one.Id != delete.Snapshot.Snapshot || one.IsDeleted ? one : one with
             {
-                IsDeleted = true, Copies = [.. one.Copies.Union(volume.Replicas.Select(CopyPlace.Of))],
+                IsDeleted = true,
+                Copies = [.. one.Copies.Union(
+                    volume.Replicas.ExceptBy(delete.Absent ?? [], at => at.Id).Select(CopyPlace.Of))],
             }));
 
     private static Change Apply(ClusterState state, BeginRollback begin) =>

@@ -189,7 +189,7 @@ internal static partial class ClusterMachine
         TokenRecord used = token with { UsesLeft = token.UsesLeft - 1 };
         return Admit(
             state with { Tokens = [.. state.Tokens.Select(other => other == token ? used : other)] },
-            admit.Node);
+            admit.Node, admit.ForgetsRemoved);
     }
 
     private static Change Apply(ClusterState state, ChangeNode change)
@@ -282,7 +282,7 @@ internal static partial class ClusterMachine
             $"revisions above {skip.Above} are too far from the current revision {state.Revision}");
     }
 
-    private static Change Admit(ClusterState state, NodeSpecification node)
+    private static Change Admit(ClusterState state, NodeSpecification node, bool forgetsRemoved = false)
     {
         if (state.Nodes.Any(other => other.Standing != NodeStanding.Removed && other.Name == node.Name))
         {
@@ -291,18 +291,25 @@ internal static partial class ClusterMachine
                 $"--replaces {node.Name}, and otherwise with another --name");
         }
 
-        if (state.Nodes.Count >= ClusterRules.MaxNodes)
+        NodeRecord[] kept =
+            [.. state.Nodes.Where(other => !forgetsRemoved || other.Standing != NodeStanding.Removed)];
+        if (kept.Length >= ClusterRules.MaxNodes)
         {
             return Change.Not(CommandStatus.Refused, $"a cluster has at most {ClusterRules.MaxNodes} nodes");
         }
 
         uint id = state.Nodes.Count == 0 ? 1 : state.Nodes[^1].Id + 1;
+        while (kept.Any(other => ClusterRules.SlotOf(other.Id) == ClusterRules.SlotOf(id)))
+        {
+            id++;
+        }
+
         var record = new NodeRecord
         {
             Id = id, Name = node.Name, Address = node.Address, Domain = node.Domain, Keys = [node.Key],
             IsWitness = node.IsWitness, Version = state.Revision + 1,
         };
-        return Change.To(state with { Nodes = [.. state.Nodes, record] }) with { Number = id };
+        return Change.To(state with { Nodes = [.. kept, record] }) with { Number = id };
     }
 
     private static Change? Find(ClusterState state, uint id, ulong version, out NodeRecord node)

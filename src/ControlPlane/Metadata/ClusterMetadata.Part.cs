@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using Ublk.Common;
 using Ublk.ControlPlane.Raft;
-using Ublk.Uring.Native;
 using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Metadata;
@@ -17,9 +16,6 @@ internal sealed partial class ClusterMetadata
     // Maximum number of nodes asked at once for the leader; any of them can name it.
     private const int MostAsked = 16;
 
-    // Two files of the log.
-    private const long RoomBytes = 2 << 20;
-
     private readonly SemaphoreSlim _turn = new(1, 1);
     private volatile Part? _part;
 
@@ -31,9 +27,10 @@ internal sealed partial class ClusterMetadata
         async () =>
         {
             bool isNamed = voters.Contains(_options.Address, StringComparer.Ordinal);
-            if (_part is not null && IsVoter && !isNamed)
+            bool mayHavePromised = _part is null ? _files.HasLog || LogFault is not null : IsVoter;
+            if (mayHavePromised && !isNamed)
             {
-                // This node was removed as a voter and has not learned of it yet.
+                // This node was removed as a voter, and has not learned of it yet or has a failed log.
                 await RefuseVoterAsync(cancellationToken);
                 await LeaveAsync();
             }
@@ -52,12 +49,13 @@ internal sealed partial class ClusterMetadata
             }
 
             _heard = new Heard([.. voters], null);
-            Keep();
             try
             {
+                Keep();
                 await TakePartAsync(isFirst: false, cancellationToken);
             }
-            catch (Exception failure) when (failure is IOException or SocketException)
+            catch (Exception failure) when (
+                failure is IOException or UnauthorizedAccessException or SocketException)
             {
                 throw new MetadataException(MetadataError.Unavailable,
                     $"{_options.Address} cannot take part in the log: {failure.Message}", failure);
@@ -72,7 +70,7 @@ internal sealed partial class ClusterMetadata
     public Task DismissAsync(CancellationToken cancellationToken = default) => InTurnAsync(
         async () =>
         {
-            if (_part is not null)
+            if (_part is not null || _files.HasLog)
             {
                 await RefuseVoterAsync(cancellationToken);
                 await LeaveAsync();
@@ -83,6 +81,7 @@ internal sealed partial class ClusterMetadata
     // Checks membership before starting the log: two replaced voters are a majority of their old set.
     private async Task BeginAsync(CancellationToken cancellationToken)
     {
+        _files.Tidy();
         bool isFirst = _options.IsFirst && State.Cluster.Length == 0;
         if (!_files.HasLog && !isFirst)
         {
@@ -133,49 +132,33 @@ internal sealed partial class ClusterMetadata
         }
 
         _part = new Part(log, machine);
-        Background.Start("watch of the metadata's log", TendAsync(log), _ending.Token);
+        _fault = null;
+        Background.Start("watch of the metadata's log", CloseOnFaultAsync(_part), _ending.Token);
         _logger.PartBegun();
     }
 
     private async Task LeaveAsync()
     {
-        Part part = _part!;
-        _part = null;
-        await part.Log.DisposeAsync();
+        if (_part is { } part)
+        {
+            _part = null;
+            await part.Log.DisposeAsync();
+        }
+
         _newest.ForgetSecrets();
-        _files.RemoveLog();
+        try
+        {
+            _files.RemoveLog();
+        }
+        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+        {
+            _fault = LogFault.Of(failure);
+            throw new MetadataException(MetadataError.Unavailable,
+                $"{_options.Address} cannot remove its copy of the log: {failure.Message}", failure);
+        }
+
+        _fault = null;
         _logger.PartRemoved();
-    }
-
-    // A failed log is reopened by a new process. Only after a full disk does this process reopen it.
-    private async Task TendAsync(RaftLog log)
-    {
-        RaftException fault = await log.Faulted;
-        if (fault.GetBaseException() is IOException { HResult: Errno.ENOSPC or Errno.EDQUOT })
-        {
-            _logger.NoRoom(fault.Message);
-            await GuardAsync(() => InTurnAsync(() => WaitForRoomAsync(log), _ending.Token));
-        }
-        else
-        {
-            _ = _faulted.TrySetResult(fault);
-        }
-    }
-
-    // Images may have filled the disk. Replicas on other nodes still work, so this node keeps running and
-    // follows the other voters meanwhile.
-    private async Task WaitForRoomAsync(RaftLog log)
-    {
-        _heard = new Heard(Voters, null);
-        _part = null;
-        await log.DisposeAsync();
-        var disk = new DriveInfo(_options.Directory);
-        while (disk.AvailableFreeSpace < RoomBytes)
-        {
-            await PauseAsync(s_longestPause, _ending.Token);
-        }
-
-        await TakePartAsync(isFirst: false, _ending.Token);
     }
 
     private async Task InTurnAsync(Func<Task> body, CancellationToken cancellationToken)
@@ -194,7 +177,7 @@ internal sealed partial class ClusterMetadata
 
     private async Task RefuseVoterAsync(CancellationToken cancellationToken)
     {
-        if (!await IsNoVoterAsync(_part!.Log.Voters, cancellationToken))
+        if (!await IsNoVoterAsync(_part?.Log.Voters ?? [], cancellationToken))
         {
             throw new MetadataException(MetadataError.Unavailable,
                 $"{_options.Address} keeps its copy of the log: as far as it knows, it is still a voter of " +

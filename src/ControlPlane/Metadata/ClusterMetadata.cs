@@ -95,7 +95,7 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
 
     /// <summary>Starts from the metadata stored on this node.</summary>
     /// <exception cref="CommandException">Something in the directory cannot be used.</exception>
-    /// <exception cref="RaftException">The log cannot be used.</exception>
+    /// <exception cref="RaftException">The log cannot be used, and there is no saved state.</exception>
     /// <exception cref="ArgumentException">An option is out of range.</exception>
     public static async Task<ClusterMetadata> StartAsync(
         ClusterMetadataOptions options, IMetadataPeers peers, CancellationToken cancellationToken = default)
@@ -110,11 +110,12 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
                 $"repeat it: qublk metadata recover --data {ShellWord.Quote(data)}");
         }
 
-        files.Tidy();
+        _ = Directory.CreateDirectory(options.Directory);
         var metadata = new ClusterMetadata(options, peers, files);
         try
         {
-            await metadata.BeginAsync(cancellationToken);
+            await metadata.BeginOrSuspendAsync(cancellationToken);
+            metadata.Run(metadata.RetryLogAsync);
             metadata.Run(metadata.WriteBehindAsync);
             metadata.Run(metadata.FollowAsync);
             return metadata;
@@ -150,7 +151,9 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
             state = State;
         }
 
-        return new MetadataView(withSecrets ? state : state.WithoutSecrets(), Voters, Leader)
+        // Two voters with failed logs would otherwise follow each other, and keep a lost leader alive.
+        string? leader = LogFault is null ? Leader : null;
+        return new MetadataView(withSecrets ? state : state.WithoutSecrets(), Voters, leader)
         {
             Level = ClusterRules.Level,
         };

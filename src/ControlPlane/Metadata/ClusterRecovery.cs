@@ -1,7 +1,9 @@
 using System.Net;
 using System.Text.Json;
 using Ublk.Common;
+using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Raft;
+using Ublk.Wire.Ids;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -14,6 +16,9 @@ internal sealed record MetadataFound(
 {
     /// <summary>A newer state than the log's, of which another voter has told it; null for none.</summary>
     public ClusterState? Seen { get; init; }
+
+    /// <summary>Why its log cannot be used; null if it can, or if it has none.</summary>
+    public string? LogProblem { get; init; }
 }
 
 /// <summary>
@@ -37,8 +42,7 @@ internal static class ClusterRecovery
         var files = new MetadataFiles(directory);
         if (!files.HasLog)
         {
-            MetadataView? view = files.ReadView();
-            return new MetadataFound(view?.State ?? ClusterState.Empty, view?.Voters ?? [], null);
+            return LookAtCopy(directory);
         }
 
         var machine = new ClusterLog(new NewestState(ClusterState.Empty));
@@ -46,8 +50,17 @@ internal static class ClusterRecovery
         string[] voters = [.. extent.Voters.Select(NodePorts.OfLog).Order(StringComparer.Ordinal)];
         return new MetadataFound(machine.State, voters, extent)
         {
-            Seen = SeenIn(files) is { } seen && seen.Revision > machine.State.Revision ? seen : null,
+            Seen = files.ReadViewIfSound()?.State is { } seen && seen.Revision > machine.State.Revision
+                ? seen : null,
         };
+    }
+
+    /// <summary>Inspects only the last state that the node has seen.</summary>
+    /// <exception cref="CommandException">It is corrupt.</exception>
+    public static MetadataFound LookAtCopy(string directory)
+    {
+        MetadataView? view = new MetadataFiles(directory).ReadView();
+        return new MetadataFound(view?.State ?? ClusterState.Empty, view?.Voters ?? [], null);
     }
 
     /// <summary>
@@ -82,17 +95,7 @@ internal static class ClusterRecovery
         EndPoint self = NodePorts.Log(address);
         _ = await RaftRecovery.RecoverAsync(files.LogPath, self, cancellationToken);
         var machine = new ClusterLog(new NewestState(ClusterState.Empty));
-
-        // Listen on loopback: other nodes must not connect yet.
-        RaftLog log = await RaftLog.StartAsync(
-            new RaftLogOptions
-            {
-                Directory = files.LogPath,
-                Self = self,
-                Listen = new IPEndPoint(IPAddress.Loopback, 0),
-                Time = time,
-            },
-            machine, cancellationToken);
+        RaftLog log = await RaftLog.StartAsync(Alone(files.LogPath, self, time), machine, cancellationToken);
         await using (log)
         {
             await SkipAsync(log, machine, time, cancellationToken);
@@ -107,18 +110,46 @@ internal static class ClusterRecovery
         return machine.State;
     }
 
-    private static ClusterState? SeenIn(MetadataFiles files)
+    /// <summary>
+    /// Makes a new log from a node's copy of the state, for <see cref="RecoverAsync"/>. A copy lacks the
+    /// voters' secrets. So the cluster gets a new authority, and its join tokens are dropped.
+    /// </summary>
+    /// <param name="directory">The node's directory of the metadata.</param>
+    public static async Task RebuildLogAsync(
+        string directory, ClusterState copy, string address, TimeProvider time,
+        CancellationToken cancellationToken = default)
     {
-        try
+        var files = new MetadataFiles(directory);
+        if (Directory.Exists(files.NewLogPath))
         {
-            return files.ReadView()?.State;
+            Directory.Delete(files.NewLogPath, recursive: true);
         }
-        catch (CommandException)
+
+        using var authority = ClusterAuthority.Create(new ClusterId(HexIds.Parse(copy.Cluster)), time);
+        string line = AuthorityLine.Extend(copy.Authority!.CertificatePem, "", authority.CertificatePem);
+        var machine = new ClusterLog(
+            new NewestState(ClusterState.Empty),
+            copy with { Authority = new AuthorityRecord(line, authority.ExportKey()), Tokens = [] });
+
+        // No entry holds that state, so the first one must be followed by a snapshot.
+        RaftLogOptions options = Alone(files.NewLogPath, NodePorts.Log(address), time) with
         {
-            // A recovery replaces a damaged copy.
-            return null;
+            IsFirst = true, ShortSnapshotInterval = 1,
+        };
+        await using (RaftLog log = await RaftLog.StartAsync(options, machine, cancellationToken))
+        {
+            await SkipAsync(log, machine, time, cancellationToken);
         }
+
+        files.BeginRecovery();
+        files.AdoptNewLog();
     }
+
+    // It listens on loopback, because other nodes must not connect yet.
+    private static RaftLogOptions Alone(string path, EndPoint self, TimeProvider time) => new()
+    {
+        Directory = path, Self = self, Listen = new IPEndPoint(IPAddress.Loopback, 0), Time = time,
+    };
 
     private static async Task SkipAsync(
         RaftLog log, ClusterLog machine, TimeProvider time, CancellationToken cancellationToken)

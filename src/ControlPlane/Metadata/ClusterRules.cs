@@ -14,7 +14,7 @@ internal static class ClusterRules
     /// <summary>Longest name of a node or volume.</summary>
     public const int MaxNameLength = 63;
 
-    /// <summary>Maximum number of nodes, including removed ones.</summary>
+    /// <summary>Maximum number of nodes. Removed ones are forgotten when their room is needed.</summary>
     public const int MaxNodes = 1000;
 
     /// <summary>Maximum number of volumes.</summary>
@@ -112,6 +112,9 @@ internal static class ClusterRules
         SearchValues.Create("abcdefghijklmnopqrstuvwxyz0123456789-.");
 
     private static readonly SearchValues<char> s_hexDigits = SearchValues.Create("0123456789abcdef");
+
+    /// <summary>A number of 1 to <see cref="MaxNodes"/> that no two nodes have at once.</summary>
+    public static ushort SlotOf(uint node) => (ushort)(((node - 1) % MaxNodes) + 1);
 
     /// <summary>
     /// Why a name is invalid; null if it is valid. A name has lowercase letters, digits, '-' and '.', and

@@ -36,6 +36,9 @@ internal static class CommandLevels
     {
         PauseVolumes or ResolveVolumes or RecordNvmeMachine or ChangeVolume { ForgetsFailovers: true } =>
             ClusterRules.PauseLevel,
+        AdmitNode { ForgetsRemoved: true } or ReplaceNode { Admit.ForgetsRemoved: true } or
+            DeleteSnapshot { Absent: not null } or RecordSnapshots { IgnoresDeleted: true } =>
+            ClusterRules.PauseLevel,
         AttachVolume { Nvme: not null } => ClusterRules.NvmeLevel,
         ReplaceNode { InheritsDisks: true } or SetDisks { Moved: not null } => ClusterRules.AdoptionLevel,
         CreateVolume { HasHashedSerial: true } or RenameVolume { HasHashedSerial: true } =>

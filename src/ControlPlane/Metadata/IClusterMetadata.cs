@@ -45,6 +45,9 @@ internal interface INodeMetadata : IClusterMetadata
 
     IReadOnlyList<string> Voters { get; }
 
+    /// <summary>Null while this voter's log runs, and on a node that is no voter.</summary>
+    LogFault? LogFault { get; }
+
     LevelQuery Levels { get; }
 
     Task<CommandAnswer> ExecuteHereAsync(
@@ -54,6 +57,10 @@ internal interface INodeMetadata : IClusterMetadata
         ReadOnlyMemory<byte> command, CancellationToken cancellationToken = default);
 
     Task<ulong> BarrierHereAsync(CancellationToken cancellationToken = default);
+
+    /// <summary>The fault of the log as a message with its remedy; null for none.</summary>
+    /// <param name="data">The node's data directory.</param>
+    string? LogProblem(string data) => LogFault?.Describe(Voters.Count, Leader is not null, data);
 }
 
 /// <summary>Why the cluster's metadata did not answer.</summary>

@@ -14,7 +14,7 @@ internal static partial class MetadataEvents
 
     [LoggerMessage(Level = LogLevel.Error,
         Message = "Other nodes count this node ({Address}) as a metadata voter, but it has no copy " +
-        "of the log: replace this voter")]
+        "of the log; the leader gives it a new one")]
     public static partial void PartIsMissing(this ILogger logger, string address);
 
     [LoggerMessage(Level = LogLevel.Error,
@@ -22,8 +22,8 @@ internal static partial class MetadataEvents
     public static partial void CannotKeep(this ILogger logger, string path, Exception failure);
 
     [LoggerMessage(Level = LogLevel.Error,
-        Message = "{Problem}; volumes keep running, but this metadata voter pauses until space is free")]
-    public static partial void NoRoom(this ILogger logger, string problem);
+        Message = "Volumes keep running, but this node does not vote on the metadata: {Problem}")]
+    public static partial void LogFailed(this ILogger logger, string problem);
 
     [LoggerMessage(Level = LogLevel.Warning,
         Message = "Revision {Revision} of the metadata, made by {Leader}, has not reached this node yet")]

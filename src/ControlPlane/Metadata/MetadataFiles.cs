@@ -13,6 +13,8 @@ namespace Ublk.ControlPlane.Metadata;
 /// beginning     exists while raft/ is being created and no node relies on it yet
 /// leaving/      the former raft/, while it is being removed
 /// recovering    exists during recovery from a lost majority
+/// raft.new/     a log that a recovery is making from cluster.json
+/// raft.old-N/   an unusable log that such a recovery has set aside
 /// </code>
 /// </summary>
 internal sealed class MetadataFiles(string root)
@@ -28,7 +30,11 @@ internal sealed class MetadataFiles(string root)
     /// <summary>Whether a recovery was interrupted.</summary>
     public bool IsRecovering => File.Exists(RecoveringPath);
 
-    private string ViewPath => Path.Combine(root, "cluster.json");
+    /// <summary>Where a recovery makes a new log.</summary>
+    public string NewLogPath => LogPath + ".new";
+
+    /// <summary>The file of the last state seen.</summary>
+    public string ViewPath => Path.Combine(root, "cluster.json");
 
     private string BeginningPath => Path.Combine(root, "beginning");
 
@@ -62,7 +68,21 @@ internal sealed class MetadataFiles(string root)
         return view is { State: not null, Voters: not null } ? view
             : throw new CommandException(ExitCode.BadImage,
                 $"{ViewPath} is damaged",
-                "it is only a copy of the cluster state: remove it, and the node asks the others again");
+                "it is only a copy of the cluster state, which the daemon fetches from another node when it " +
+                "starts");
+    }
+
+    /// <summary>Reads the cached view; null if there is none, or it is damaged.</summary>
+    public MetadataView? ReadViewIfSound()
+    {
+        try
+        {
+            return ReadView();
+        }
+        catch (CommandException)
+        {
+            return null;
+        }
     }
 
     /// <summary>Caches a view.</summary>
@@ -76,7 +96,6 @@ internal sealed class MetadataFiles(string root)
     /// <summary>Cleans up after an interrupted <see cref="Begin"/> or <see cref="RemoveLog"/>.</summary>
     public void Tidy()
     {
-        _ = Directory.CreateDirectory(root);
         if (Directory.Exists(LeavingPath))
         {
             Directory.Delete(LeavingPath, recursive: true);
@@ -97,9 +116,40 @@ internal sealed class MetadataFiles(string root)
     /// <summary>Marks the log as created.</summary>
     public void Begun() => End(BeginningPath);
 
-    /// <summary>Removes the log atomically, even if interrupted.</summary>
+    /// <summary>Whether the filesystem has so many free bytes, or does not tell.</summary>
+    public bool HasRoom(long bytes)
+    {
+        try
+        {
+            return new DriveInfo(root).AvailableFreeSpace >= bytes;
+        }
+        catch (IOException)
+        {
+            return true;
+        }
+    }
+
+    /// <summary>Puts the new log in place, and keeps the old one, which may be a last copy.</summary>
+    public void AdoptNewLog()
+    {
+        if (HasLog)
+        {
+            Directory.Move(LogPath, Enumerable.Range(1, int.MaxValue)
+                .Select(count => $"{LogPath}.old-{count}").First(path => !Path.Exists(path)));
+        }
+
+        Directory.Move(NewLogPath, LogPath);
+        DurableFile.SyncDirectory(root);
+    }
+
+    /// <summary>Removes the log, if there is one; atomically, even if interrupted.</summary>
     public void RemoveLog()
     {
+        if (!HasLog)
+        {
+            return;
+        }
+
         Directory.Move(LogPath, LeavingPath);
         DurableFile.SyncDirectory(root);
         Directory.Delete(LeavingPath, recursive: true);

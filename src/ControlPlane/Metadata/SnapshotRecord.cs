@@ -19,6 +19,12 @@ internal sealed record SnapshotRecord
     /// <summary>Most snapshots of one volume, and of a cluster; every node keeps all records.</summary>
     public const int MaxOfVolume = 1000, MaxOfCluster = 20_000;
 
+    /// <summary>
+    /// From this many deleted records on, a deletion no longer waits for absent replicas that are not known
+    /// to have a copy. If one was just finishing a copy, the snapshot reappears when it returns.
+    /// </summary>
+    public const int MaxUnconfirmed = 100;
+
     /// <summary>32 hexadecimal digits.</summary>
     public required string Id { get; init; }
 
@@ -109,14 +115,23 @@ internal sealed record NewSnapshot(string Volume, SnapshotRecord Snapshot);
 /// <summary>Records all of some snapshots, or none. One that is known only gains the copies.</summary>
 /// <param name="IsAdoption">Whether their files were found, so that a name may be in use.</param>
 internal sealed record RecordSnapshots(IReadOnlyList<NewSnapshot> Snapshots, bool IsAdoption)
-    : ClusterCommand;
+    : ClusterCommand
+{
+    /// <summary>Whether the records of deleted snapshots are left out of the cluster's limit.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IgnoresDeleted { get; init; }
+}
 
 /// <summary>A node tells which snapshots have a copy at one place now, and which have none.</summary>
 /// <param name="Owner">The ID of their volume.</param>
 internal sealed record ReportCopies(
     string Owner, CopyPlace Place, IReadOnlyList<string> Held, IReadOnlyList<string> Gone) : ClusterCommand;
 
-internal sealed record DeleteSnapshot(SnapshotKey Snapshot) : ClusterCommand;
+internal sealed record DeleteSnapshot(SnapshotKey Snapshot) : ClusterCommand
+{
+    /// <summary>The replicas that must confirm it only if they have a recorded copy; null for none.</summary>
+    public IReadOnlyList<uint>? Absent { get; init; }
+}
 
 /// <summary>One volume of <see cref="BeginRollback"/>.</summary>
 /// <param name="UndoEpoch">The epoch of the snapshot that undoes it; null for none.</param>

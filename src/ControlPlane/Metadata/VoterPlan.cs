@@ -31,8 +31,8 @@ internal sealed record VoterStep(VoterStepKind Kind, string? Leaving, params IRe
 
 /// <summary>
 /// Chooses the metadata voters: one in a cluster of one or two nodes, three in a larger one. To minimize
-/// changes, a voter stays one until it is removed or absent, or must make way for a witness or for a
-/// node with disks.
+/// changes, a voter stays one until it is removed or absent, its log keeps failing, or it must make way for a
+/// witness or for a node with disks. A voter that has lost its log is replaced by itself.
 /// </summary>
 internal static class VoterPlan
 {
@@ -58,20 +58,26 @@ internal static class VoterPlan
                 return new VoterStep(VoterStepKind.Undo, other);
             case 2 when fit.Count >= 1:
                 return new VoterStep(VoterStepKind.Complete, null, fit[0]);
+            case Three when gone is null &&
+                voters.FirstOrDefault(voter => watch.HasLostLog(voter) && isReachable(voter)) is { } lost:
+                return Replace(lost, lost);
             case Three when fit.Count >= 1:
                 string[] followers = [.. voters.Where(voter => voter != self)];
-                string? leaving = gone ??
+                string? leaving = gone ?? Array.Find(followers, watch.IsFailing) ??
                     Array.Find(followers, voter => watch.IsAbsent(voter) && !isReachable(voter)) ??
                     (IsDue(state, voters, fit[0], watch)
                         ? Least(state, self, followers, isReachable) : null) ??
                     Array.Find(followers, voter => MakesWay(state, voters, voter, fit[0], watch));
-
-                // Between the two steps the log depends on the follower that stays.
-                return leaving is not null && isReachable(followers.First(voter => voter != leaving))
-                    ? new VoterStep(VoterStepKind.Replace, leaving, fit[0]) : VoterStep.None;
+                return leaving is null ? VoterStep.None : Replace(leaving, fit[0]);
             default:
                 return VoterStep.None;
         }
+
+        // Between the two steps the log depends on the follower that stays.
+        VoterStep Replace(string old, string next) =>
+            voters.Where(voter => voter != self && voter != old).ToArray() is [var staying] &&
+            isReachable(staying) && !watch.HasFault(staying)
+                ? new VoterStep(VoterStepKind.Replace, old, next) : VoterStep.None;
     }
 
     /// <summary>

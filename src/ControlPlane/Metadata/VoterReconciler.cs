@@ -20,11 +20,11 @@ internal sealed class VoterReconciler : IAsyncDisposable
     private readonly ClusterMetadata _metadata;
     private readonly IMetadataPeers _peers;
     private readonly Func<uint, NodeSilence> _silenceOf;
+    private readonly Func<uint, LogFault?> _faultOf;
     private readonly VoterWatch _watch = new();
     private readonly TimeProvider _time;
     private readonly long _began;
     private readonly ILogger _logger;
-    private readonly SemaphoreSlim _turn = new(1, 1);
     private readonly CancellationTokenSource _ending = new();
     private readonly Task _running;
 
@@ -33,12 +33,13 @@ internal sealed class VoterReconciler : IAsyncDisposable
     private readonly HashSet<string> _guests = new(StringComparer.Ordinal);
 
     private VoterReconciler(
-        ClusterMetadata metadata, IMetadataPeers peers, Func<uint, NodeSilence> silenceOf, TimeProvider time,
-        ILogger logger)
+        ClusterMetadata metadata, IMetadataPeers peers, Func<uint, NodeSilence> silenceOf,
+        Func<uint, LogFault?> faultOf, TimeProvider time, ILogger logger)
     {
         _metadata = metadata;
         _peers = peers;
         _silenceOf = silenceOf;
+        _faultOf = faultOf;
         _time = time;
         _began = time.GetTimestamp();
         _logger = logger;
@@ -48,73 +49,11 @@ internal sealed class VoterReconciler : IAsyncDisposable
     /// <summary>Starts the keeper.</summary>
     /// <param name="metadata">This node's metadata; must outlive the keeper.</param>
     /// <param name="silenceOf">The silence of a node, by its number. Any thread.</param>
+    /// <param name="faultOf">What a node that answers says of its log. Any thread.</param>
     public static VoterReconciler Start(
-        ClusterMetadata metadata, IMetadataPeers peers, Func<uint, NodeSilence> silenceOf, TimeProvider time,
-        ILogger logger) => new(metadata, peers, silenceOf, time, logger);
-
-    /// <summary>
-    /// Replaces a permanently lost voter with another node or, if there is none, with the same node after it
-    /// has returned without its log. Leader only. No command runs meanwhile.
-    /// </summary>
-    /// <param name="lost">Address of the voter.</param>
-    /// <param name="cancellationToken">Cancels; this may leave two voters, which is repaired later.</param>
-    /// <exception cref="MetadataException">This node does not lead, or the new voter cannot take part.
-    /// </exception>
-    /// <exception cref="CommandException">It is not a voter, or no node can replace it.</exception>
-    /// <exception cref="RaftException">As with <see cref="RaftLog.ReplaceVoterAsync"/>.</exception>
-    public async Task ReplaceAsync(string lost, CancellationToken cancellationToken = default)
-    {
-        await _turn.WaitAsync(cancellationToken);
-        try
-        {
-            if (!_metadata.IsLeader)
-            {
-                throw new MetadataException(
-                    MetadataError.NotLeader, $"{_metadata.Address} does not lead the metadata")
-                {
-                    Leader = _metadata.Leader,
-                };
-            }
-
-            IReadOnlyList<string> voters = _metadata.Voters;
-            if (!voters.Contains(lost, StringComparer.Ordinal))
-            {
-                throw new CommandException(ExitCode.NotFound,
-                    $"{lost} is not a voter of the metadata; voters: {string.Join(", ", voters)}");
-            }
-
-            if (lost == _metadata.Address)
-            {
-                throw new CommandException(
-                    ExitCode.Usage, $"{lost} cannot be replaced: it leads the metadata");
-            }
-
-            if (voters.Count != VoterPlan.Three)
-            {
-                throw new CommandException(ExitCode.Usage,
-                    $"{lost} cannot be replaced: there are {voters.Count} voters, and with one lost " +
-                    "there is no majority",
-                    "on the surviving voter, stop the daemon and run: qublk metadata recover --data DIR");
-            }
-
-            ClusterState state = _metadata.State;
-            HashSet<string> reachable = await ReachableAsync(state, cancellationToken);
-            IReadOnlyList<string> fit = VoterPlan.Candidates(state, voters, reachable.Contains, _watch);
-            if (fit.Count == 0 && !reachable.Contains(lost))
-            {
-                throw new CommandException(ExitCode.Failure,
-                    $"no other node is reachable to replace {lost}",
-                    "add one, or bring it back with an empty directory");
-            }
-
-            string by = fit.Count > 0 ? fit[0] : lost;
-            await ChangeAsync(new VoterStep(VoterStepKind.Replace, lost, by), cancellationToken);
-        }
-        finally
-        {
-            _ = _turn.Release();
-        }
-    }
+        ClusterMetadata metadata, IMetadataPeers peers, Func<uint, NodeSilence> silenceOf,
+        Func<uint, LogFault?> faultOf, TimeProvider time, ILogger logger) =>
+        new(metadata, peers, silenceOf, faultOf, time, logger);
 
     /// <summary>Stops, and interrupts any change of voters.</summary>
     public async ValueTask DisposeAsync()
@@ -161,26 +100,24 @@ internal sealed class VoterReconciler : IAsyncDisposable
 
     private async Task ActAsync(CancellationToken ending)
     {
-        await _turn.WaitAsync(ending);
-        try
+        // Also on a follower, so that it knows whom to doubt when it becomes the leader.
+        ClusterState state = _metadata.State;
+        _watch.See(state, _silenceOf, (long)_time.GetElapsedTime(_began).TotalMilliseconds);
+        foreach (NodeRecord node in state.Nodes.Where(node => node.IsMember))
         {
-            // Also on a follower, so that it knows whom to doubt when it becomes the leader.
-            _watch.See(_metadata.State, _silenceOf, (long)_time.GetElapsedTime(_began).TotalMilliseconds);
-            while (_metadata.IsLeader)
-            {
-                VoterStep step = await NextAsync(ending);
-                if (step.Kind == VoterStepKind.None)
-                {
-                    await DismissGuestsAsync(ending);
-                    return;
-                }
-
-                await ChangeAsync(step, ending);
-            }
+            _watch.SeeLog(VoterPlan.AddressOf(node), _faultOf(node.Id));
         }
-        finally
+
+        while (_metadata.IsLeader)
         {
-            _ = _turn.Release();
+            VoterStep step = await NextAsync(ending);
+            if (step.Kind == VoterStepKind.None)
+            {
+                await DismissGuestsAsync(ending);
+                return;
+            }
+
+            await ChangeAsync(step, ending);
         }
     }
 
@@ -205,6 +142,7 @@ internal sealed class VoterReconciler : IAsyncDisposable
         if (step.Leaving is { } leaving)
         {
             _ = _guests.Add(leaving);
+            _watch.SeeLog(leaving, null);
         }
 
         try

@@ -6,8 +6,9 @@ namespace Ublk.ControlPlane.Metadata;
 internal readonly record struct NodeSilence(long Ms, bool IsAnnounced = false);
 
 /// <summary>
-/// Decides which nodes have been silent for too long to stay voters, and which are not trusted with a vote
-/// again yet. Nodes are named by address. Has no clock: the caller passes monotonic milliseconds.
+/// Decides which nodes have been silent or without a log for too long to stay voters, and which are not
+/// trusted with a vote again yet. Nodes are named by address. Has no clock: the caller passes monotonic
+/// milliseconds.
 /// </summary>
 internal sealed class VoterWatch
 {
@@ -23,6 +24,10 @@ internal sealed class VoterWatch
     /// </summary>
     public const long LongMs = 600_000;
 
+    /// <summary>How long a lost log is reported first, so that no old heartbeat causes a repair.</summary>
+    public const long LostLogMs = 3_000;
+
+    private readonly Dictionary<string, (LogFault Fault, long SinceMs)> _faults = new(StringComparer.Ordinal);
     private readonly HashSet<string> _absent = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> _doubtedUntilMs = new(StringComparer.Ordinal);
     private long _nowMs;
@@ -65,6 +70,35 @@ internal sealed class VoterWatch
             }
         }
     }
+
+    /// <summary>Records what a node says of its log, at the time of the last <see cref="See"/>.</summary>
+    /// <param name="fault">Null if its log runs, it has none, or it does not answer.</param>
+    public void SeeLog(string address, LogFault? fault)
+    {
+        if (fault is null)
+        {
+            _ = _faults.Remove(address);
+            return;
+        }
+
+        _faults[address] = (fault, _faults.TryGetValue(address, out var known) ? known.SinceMs : _nowMs);
+        IsAlert = true;
+        if (!fault.IsLost)
+        {
+            Doubt(address, PlannedMs);
+        }
+    }
+
+    /// <summary>Whether a voter's log does not run.</summary>
+    public bool HasFault(string address) => _faults.ContainsKey(address);
+
+    /// <summary>Whether a voter's log is damaged or missing.</summary>
+    public bool HasLostLog(string address) => _faults.TryGetValue(address, out var known) &&
+        known.Fault.IsLost && _nowMs - known.SinceMs >= LostLogMs;
+
+    /// <summary>Whether a voter's log has not run for so long that another node should vote.</summary>
+    public bool IsFailing(string address) =>
+        _faults.TryGetValue(address, out var known) && _nowMs - known.SinceMs >= PlannedMs;
 
     /// <summary>Records that a node answered, but could not be added as a voter.</summary>
     /// <param name="hasLeftTwo">Whether the attempt has left the log with two voters.</param>

@@ -63,9 +63,7 @@ internal sealed class DurableWal(
     }
 
     /// <summary>Explains a failure while a log was opened, if the log has caused it.</summary>
-    /// <param name="adviceOnDamage">Text that follows the message if the files are damaged.</param>
-    public static void ThrowIfCausedByLog(
-        RaftDirectory directory, Exception failure, string adviceOnDamage = "")
+    public static void ThrowIfCausedByLog(RaftDirectory directory, Exception failure)
     {
         // The library reports any failure of its background work as a loss of integrity.
         if (failure is InternalException)
@@ -76,8 +74,8 @@ internal sealed class DurableWal(
         if (failure is IntegrityException or InvalidDataException)
         {
             throw new RaftException(
-                RaftError.Directory,
-                $"the log in {directory.LogPath} is damaged: {failure.Message}{adviceOnDamage}", failure);
+                RaftError.Directory, $"the log in {directory.LogPath} is damaged: {failure.Message}",
+                failure);
         }
     }
 

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Net;
 using System.Text;
 using Ublk.Common;
+using Ublk.Uring.Native;
 
 namespace Ublk.ControlPlane.Raft;
 
@@ -19,10 +20,6 @@ namespace Ublk.ControlPlane.Raft;
 /// </summary>
 internal sealed class RaftDirectory : IDisposable
 {
-    /// <summary>What to do about a directory that cannot be used.</summary>
-    public const string Remedy = "restore the file. Keep the directory, which may hold the last copy of " +
-        "the log, unless the other voters have a leader: only then replace this node";
-
     // Sizes of the library's files in the pinned version: presence and id of the vote, term; version, two
     // indexes.
     private const int StateBytes = 37;
@@ -124,7 +121,7 @@ internal sealed class RaftDirectory : IDisposable
             return [.. voters.Members];
         }
 
-        throw new RaftException(RaftError.Directory, $"{file} is damaged; {Remedy}");
+        throw new RaftException(RaftError.Directory, $"{file} is damaged");
     }
 
     /// <summary>Whether the identity file exists, which is written last and deleted last.</summary>
@@ -171,7 +168,7 @@ internal sealed class RaftDirectory : IDisposable
         if (bytes.Length != CheckpointBytes ||
             BinaryPrimitives.ReadUInt32LittleEndian(bytes) != CheckpointVersion)
         {
-            throw new RaftException(RaftError.Directory, $"{CheckpointPath} is damaged; {Remedy}");
+            throw new RaftException(RaftError.Directory, $"{CheckpointPath} is damaged");
         }
 
         return (BinaryPrimitives.ReadInt64LittleEndian(bytes.AsSpan(4)),
@@ -188,7 +185,7 @@ internal sealed class RaftDirectory : IDisposable
             return new RaftDirectory(path, new FileStream(
                 Path.Combine(path, "lock"), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None));
         }
-        catch (IOException busy)
+        catch (IOException busy) when (busy.HResult == Errno.EAGAIN)
         {
             throw new RaftException(RaftError.Directory, $"{path} is in use by another process", busy);
         }
@@ -204,7 +201,7 @@ internal sealed class RaftDirectory : IDisposable
             {
                 throw new RaftException(RaftError.Directory,
                     $"{IdentityPath} is missing, but other files exist: the first start or a wipe was " +
-                    $"interrupted, or the file was lost; {Remedy}");
+                    "interrupted, or the file was lost");
             }
 
             return;
@@ -228,7 +225,7 @@ internal sealed class RaftDirectory : IDisposable
         if (!file.Exists || (exactBytes is { } bytes && file.Length != bytes))
         {
             string flaw = file.Exists ? $"has {file.Length} bytes, not {exactBytes}" : "is not there";
-            throw new RaftException(RaftError.Directory, $"{path} {flaw}; {Remedy}");
+            throw new RaftException(RaftError.Directory, $"{path} {flaw}");
         }
     }
 }

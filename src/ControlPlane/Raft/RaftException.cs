@@ -14,7 +14,7 @@ internal enum RaftError : byte
     Membership,
     /// <summary>The directory is damaged, incomplete, in use, or another voter's.</summary>
     Directory,
-    /// <summary>The log has failed and accepts nothing more; the process must exit.</summary>
+    /// <summary>The log has failed and accepts nothing more, until it is started again.</summary>
     Faulted,
 }
 

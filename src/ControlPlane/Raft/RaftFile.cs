@@ -114,7 +114,7 @@ internal sealed record RaftFile(RaftFileKind Kind, long Index, long Term, ReadOn
         }
 
         return Decode(File.ReadAllBytes(path), kind, out string? flaw) ??
-            throw new RaftException(RaftError.Directory, $"{path} {flaw}; {RaftDirectory.Remedy}");
+            throw new RaftException(RaftError.Directory, $"{path} {flaw}");
     }
 
     private static uint Checksum(ReadOnlySpan<byte> bytes) =>

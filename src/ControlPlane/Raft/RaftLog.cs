@@ -70,8 +70,8 @@ internal sealed partial class RaftLog : IAsyncDisposable
     }
 
     /// <summary>
-    /// Completes, without throwing, when the log has failed. It then accepts nothing more, and the process
-    /// must exit and be restarted.
+    /// Completes, without throwing, when the log has failed. It then accepts nothing more, and must be
+    /// disposed and started again.
     /// </summary>
     public Task<RaftException> Faulted => _faulted.Task;
 
@@ -134,7 +134,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
         catch (Exception failure)
         {
             await CloseAsync(log, directory);
-            DurableWal.ThrowIfCausedByLog(directory, failure, $"; {RaftDirectory.Remedy}");
+            DurableWal.ThrowIfCausedByLog(directory, failure);
             throw;
         }
     }
@@ -158,8 +158,13 @@ internal sealed partial class RaftLog : IAsyncDisposable
 
     private static async Task CloseAsync(RaftLog? log, RaftDirectory directory)
     {
-        if (log is not null)
+        using (directory)
         {
+            if (log is null)
+            {
+                return;
+            }
+
             await log._ending.CancelAsync();
             await log._watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await log._raft.StopAsync(CancellationToken.None)
@@ -172,8 +177,6 @@ internal sealed partial class RaftLog : IAsyncDisposable
             log._ending.Dispose();
             log._voters.Dispose();
         }
-
-        directory.Dispose();
     }
 
     // Runs under the library's lock for term changes, so the term is the new leader's.

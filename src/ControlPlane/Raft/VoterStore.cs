@@ -47,7 +47,7 @@ internal sealed class VoterStore : IClusterConfigurationStorage<EndPoint>
         }
 
         VoterSet voters = VoterSet.Decode(file.Content.Span) ??
-            throw new RaftException(RaftError.Directory, $"{path} is damaged; {RaftDirectory.Remedy}");
+            throw new RaftException(RaftError.Directory, $"{path} is damaged");
         return new VoterStore(
             path, file.Index == None ? new VoterSet(known.ToImmutableHashSet()) : voters, file.Index);
     }

@@ -11,6 +11,12 @@ namespace Ublk.Node.Access;
 /// <summary>Creates, lists and revokes join tokens.</summary>
 internal sealed class TokenService(ClusterAccess cluster, TimeProvider time)
 {
+    // A short list keeps its spent tokens, so that a late join is told why it is refused.
+    private const int KeptTokens = 100;
+
+    // More than one, so that a list which an older release has filled shrinks.
+    private const int DroppedAtOnce = 10;
+
     public void Map(AdminRoutes routes)
     {
         routes.Map(TokenApi.Tokens, call => TokensAsync(call.Ended));
@@ -22,6 +28,8 @@ internal sealed class TokenService(ClusterAccess cluster, TimeProvider time)
         TokenRequest request, CancellationToken cancellationToken)
     {
         ClusterState state = await cluster.Metadata.ReadAsync(cancellationToken);
+        await DropSpentAsync(state, cancellationToken);
+
         // Voters can admit a node; other nodes refer it to them.
         IEnumerable<string> addresses = cluster.Node.Metadata.Voters
             .Concat(state.Nodes.Where(node => node.Standing != NodeStanding.Removed)
@@ -45,4 +53,15 @@ internal sealed class TokenService(ClusterAccess cluster, TimeProvider time)
 
     public Task RevokeTokenAsync(string token, CancellationToken cancellationToken) =>
         cluster.ExecuteAsync(new RevokeToken(token), cancellationToken);
+
+    private async Task DropSpentAsync(ClusterState state, CancellationToken cancellationToken)
+    {
+        long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        foreach (TokenRecord spent in state.Tokens.Where(one => one.UsesLeft == 0 || one.ExpiresAtMs <= nowMs)
+            .Take(Math.Min(DroppedAtOnce, state.Tokens.Count + 1 - KeptTokens)))
+        {
+            // The answer does not matter: another request may have dropped it.
+            _ = await cluster.Metadata.ExecuteAsync(new RevokeToken(spent.Id), cancellationToken);
+        }
+    }
 }

@@ -139,6 +139,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         Level = ClusterRules.Level,
         BadDisks = _host.Replicas.Disks.All.Where(disk => disk.Health.State != DiskState.Ok)
             .Select(disk => disk.Name).ToArray() is [_, ..] bad ? bad : null,
+        LogFault = Metadata.LogFault,
         Heard = Control.Heard(),
         NvmePaths = Heartbeat.VolumesOf(_host.Nvme.Report()),
         Volumes = held,
@@ -190,7 +191,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         ILogger log = context.Logs.CreateLogger("qublk");
         ClusterMetadata? metadata = null;
         var files = new MetadataFiles(directory.MetadataPath);
-        MetadataView? before = files.ReadView();
+        MetadataView? before = await new SavedStateFetch(directory, time).ReadAsync(settings.Peers);
         ClusterState Known() => metadata?.State ?? before?.State ?? ClusterState.Empty;
         var credentials = new NodeCredentials(directory, Known, time);
         var book = new AddressBook(directory.MetadataPath, Known);
@@ -267,9 +268,11 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
             Guard = guard, Snapshots = store,
         };
         agent.Map(context.Rpcs);
-        LevelQuery levels = metadata.Levels;
         var admission = new Admission(
-            metadata, new JoinPlanner(metadata, book, levels, rpcs), book, settings.CertificateLife, time);
+            metadata, new JoinPlanner(metadata, book, metadata.Levels, rpcs), book, credentials,
+            settings.CertificateLife, time);
+        var rotator = new CaRotator(metadata, rpcs, time);
+        rotator.Map(context.Rpcs);
         PeerServer server = await PeerServer.StartAsync(
             ListenPorts.At(settings.Listen, NodePorts.Http(book.Of(identity.Node, identity.Address).Address)),
             new PeerServices
@@ -286,11 +289,9 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         var certifier = new Certifier(admission, metadata, peers);
         return new RunningNode(
             directory, metadata, credentials, peers, host, volumes, certifier,
-            new CertificateRenewer(
-                identity, credentials, certifier, new CaRotator(metadata, rpcs, time),
-                host.Events, log, time),
-            server, VoterReconciler.Start(metadata, peers, control.SilenceOf, time, log), control,
-            settings, store, guard, context)
+            new CertificateRenewer(identity, credentials, certifier, rotator, host.Events, log, time),
+            server, VoterReconciler.Start(metadata, peers, control.SilenceOf, control.LogFaultOf, time, log),
+            control, settings, store, guard, context)
         {
             Freezes = freezes,
             Work = agent.Work,

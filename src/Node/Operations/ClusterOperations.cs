@@ -45,6 +45,7 @@ internal sealed class ClusterOperations
     {
         Status.Map(routes);
         Nodes.Map(routes);
+        new AuthorityService(Cluster, Nodes, _events).Map(routes);
         Volumes.Map(routes);
         new AttachmentService(Cluster, _events).Map(routes);
         Changes.Map(routes);

@@ -93,6 +93,8 @@ internal sealed class ObservedCluster
 
     public IReadOnlyList<NvmePort> NvmePorts => field ??= [.. NvmePort.All(State, _known.Addresses)];
 
+    public IEnumerable<ExpiringAccess> ExpiringAccesses => ExpiringAccess.In(State, _known.Now);
+
     /// <summary>The progress of the jobs that the queried nodes carry out.</summary>
     public IEnumerable<JobProgressReport> Jobs =>
         _answers.Reports.Values.SelectMany(report => report.Jobs ?? []);
@@ -180,6 +182,7 @@ internal sealed class ObservedCluster
             IsReachable = report is not null,
             Problem = _answers.Problems.GetValueOrDefault(node.Id),
             IsVoter = _known.Voters.Contains(node.Address, StringComparer.Ordinal),
+            LogProblem = report?.LogProblem,
             IsLeader = _known.Leader == node.Address,
             IsWitness = node.IsWitness,
             Version = report?.Version,

@@ -10,7 +10,8 @@ namespace Ublk.Node.Peers;
 /// <summary>Admits nodes to the cluster, by a token. Any thread.</summary>
 /// <param name="life">The lifetime of the certificates issued here.</param>
 internal sealed class Admission(
-    ClusterMetadata metadata, JoinPlanner planner, AddressBook book, TimeSpan life, TimeProvider time)
+    ClusterMetadata metadata, JoinPlanner planner, AddressBook book, NodeCredentials own, TimeSpan life,
+    TimeProvider time)
 {
     /// <summary>Takes one use of a token, and gives a node its number and certificate.</summary>
     /// <exception cref="CommandException">
@@ -104,11 +105,12 @@ internal sealed class Admission(
     }
 
     // Checked before any change: a clock far behind issues certificates that other nodes see as expired.
+    // If this node's own certificate has begun, it is rather the authority that a wrong clock has dated.
     private ClusterAuthority Issuer()
     {
         AuthorityRecord authority = KeptAuthority();
         var issuer = ClusterAuthority.Load(authority.CertificatePem, authority.KeyPem, time);
-        if (!issuer.Life.IsAhead(time.GetUtcNow()))
+        if (!issuer.Life.IsAhead(time.GetUtcNow()) || !own.Life.IsAhead(time.GetUtcNow()))
         {
             return issuer;
         }
@@ -118,7 +120,7 @@ internal sealed class Admission(
             throw new CommandException(ExitCode.Failure,
                 $"the clock of the node at {metadata.Address} says {ClockGap.Text(time.GetUtcNow())}, and " +
                 $"the cluster's authority was made on {ClockGap.Text(issuer.Life.BeganAt)}",
-                "set that clock if it is wrong");
+                "set that clock if it is wrong; if it is right, run: qublk cluster rotate");
         }
     }
 

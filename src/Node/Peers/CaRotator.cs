@@ -18,6 +18,16 @@ internal sealed class CaRotator(ClusterMetadata metadata, IRpcClient rpcs, TimeP
     /// <summary>When the current authority expires; known only on the leader.</summary>
     public DateTimeOffset EndsAt => _leading?.Plan.EndsAt ?? default;
 
+    /// <summary>Has the leader answer an operator's orders, which wait for no agreement of clocks.</summary>
+    public void Map(RpcRoutes routes) => routes.Map(NodeRpcs.ChangeAuthority, async (change, ended) =>
+    {
+        ClusterState state = await metadata.ReadAsync(ended);
+        string? problem = state.Authority is { KeyPem.Length: > 0 } ? await ApplyAsync(state, change, ended)
+            : "the metadata has another leader now";
+        return problem is null ? Nothing.Value : throw new CommandException(
+            ExitCode.Busy, $"the authorities were not changed: {problem}", "repeat the command");
+    });
+
     /// <summary>Changes the authorities if that is due.</summary>
     /// <param name="passed">The running time since the last call.</param>
     /// <returns>A message if the replacement keeps failing; otherwise null.</returns>

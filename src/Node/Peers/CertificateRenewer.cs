@@ -48,7 +48,7 @@ internal sealed class CertificateRenewer : IAsyncDisposable
         await _turn.WaitAsync(cancellationToken);
         try
         {
-            if (_plan.IsDue(_credentials.Life, _time.GetUtcNow()))
+            if (_plan.IsDue(_credentials.Life, _time.GetUtcNow(), _credentials.IsOrphaned))
             {
                 string? problem = await RenewAsync(cancellationToken);
                 _plan.End(problem, _time.GetUtcNow());

@@ -25,6 +25,11 @@ internal sealed class JoinPlanner(
         PeerJoinRequest request, AdmitNode admit, CancellationToken cancellationToken)
     {
         ClusterState state = await metadata.ReadAsync(cancellationToken);
+        admit = admit with
+        {
+            ForgetsRemoved = state.Nodes.Count >= ClusterRules.MaxNodes &&
+                request.Level >= ClusterRules.PauseLevel,
+        };
         NodeRecord? old = request.Replaces ? ReplacedBy(request) : null;
         ClusterCommand plain = old is null ? admit : new ReplaceNode(admit, []);
         bool isReused = state.Nodes.Any(node => node.Address == admit.Node.Address);

@@ -13,7 +13,7 @@ namespace Ublk.Node.Peers;
 
 /// <summary>Carries out the cluster's requests on this node.</summary>
 internal sealed class LocalAgent(
-    NodeDirectory directory, IClusterMetadata metadata, NodeReplicas replicas, NodeVolumes volumes,
+    NodeDirectory directory, INodeMetadata metadata, NodeReplicas replicas, NodeVolumes volumes,
     NodeCredentials credentials, SynchronizedController control)
 {
     private NewKey? _newKey;
@@ -58,6 +58,7 @@ internal sealed class LocalAgent(
             TotalBytes = disks.Sum(disk => disk.TotalBytes),
             CertificateExpiresAt = credentials.Life.EndsAt,
             CertificateProblem = credentials.Problem,
+            LogProblem = metadata.LogProblem(directory.Root),
             Disk = directory.DiskFindings,
             Disks = disks,
             DiskProblem = disks is [var first, ..] && disks.All(one => one.Problem is not null)

@@ -49,9 +49,10 @@ internal static class AdoptionRules
 
     private static IEnumerable<uint> LineOf(ClusterState state, NodeRecord node)
     {
-        for (uint? id = node.Id; id is { } known; id = state.Nodes.First(one => one.Id == known).Predecessor)
+        for (uint? id = node.Id; id is { } known;)
         {
             yield return known;
+            id = state.Nodes.FirstOrDefault(one => one.Id == known)?.Predecessor;
         }
     }
 

@@ -261,8 +261,15 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
     {
         try
         {
-            return cluster.Metadata.Leader is not null && await cluster.ExecuteAsync(
-                new RecordSnapshots(made, IsAdoption: false), CancellationToken.None) is not null;
+            // Only when it is needed, because it raises the cluster's level.
+            int records = cluster.Metadata.State.Volumes.Sum(volume => volume.AllSnapshots.Count);
+            var record = new RecordSnapshots(made, IsAdoption: false)
+            {
+                IgnoresDeleted = records + made.Length > SnapshotRecord.MaxOfCluster &&
+                    await cluster.Node.Levels.AllKnowAsync(ClusterRules.PauseLevel, CancellationToken.None),
+            };
+            return cluster.Metadata.Leader is not null &&
+                await cluster.ExecuteAsync(record, CancellationToken.None) is not null;
         }
         catch (MetadataException)
         {
@@ -305,13 +312,26 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
                 (await cluster.Metadata.ReadAsync(cancellationToken)).Snapshot(found.Key) is not null);
         if (isRecorded)
         {
-            _ = await cluster.ExecuteAsync(new DeleteSnapshot(found.Key), cancellationToken);
+            uint[]? absent = await AbsentAsync(inventory.Cluster, found.Volume, cancellationToken);
+            _ = await cluster.ExecuteAsync(
+                new DeleteSnapshot(found.Key) { Absent = absent }, cancellationToken);
         }
 
         await ((Task)Task.WhenAll(found.Copies.Select(copy => cluster.Node.Rpcs.AskAsync(
             copy.Node, SnapshotRpcs.Delete, new PeerDeleteRequest(copy.Stored.Id, sparesRead),
             cancellationToken))))
             .ConfigureAwait(isRecorded ? ConfigureAwaitOptions.SuppressThrowing : ConfigureAwaitOptions.None);
+    }
+
+    // The replicas for which a deletion is not to wait, because too many records are waiting already.
+    private async Task<uint[]?> AbsentAsync(
+        ObservedCluster observed, VolumeRecord volume, CancellationToken cancellationToken)
+    {
+        uint[] absent = [.. volume.Replicas.Where(one => !observed.ReachesDiskOf(one)).Select(one => one.Id)];
+        int waiting = observed.State.Volumes.Sum(one => one.AllSnapshots.Count(record => record.IsDeleted));
+        return absent.Length > 0 && waiting >= SnapshotRecord.MaxUnconfirmed &&
+            await cluster.Node.Levels.AllKnowAsync(ClusterRules.PauseLevel, cancellationToken)
+            ? absent : null;
     }
 
     private async Task<FoundSnapshot> FindAsync(

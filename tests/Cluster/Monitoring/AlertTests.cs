@@ -154,6 +154,11 @@ public sealed class AlertTests
             ("QublkStandbyBehind", "volume='copy'"));
         await Alpha.DoAsync("standby", "delete", "copy", "--yes");
         await _prometheus.UntilNoneAsync("ALERTS{volume='copy'}");
+        await CauseAsync(
+            () => Alpha.DoAsync(
+                "access", "create", "brief", "--role", "standby", "--volumes", "web", "--expires", "1s"),
+            ("QublkAccessExpires", "access='brief'"));
+        await Alpha.DoAsync("access", "revoke", "brief");
     }
 
     // The volume is full of data by now, and its disks have no reflinks.

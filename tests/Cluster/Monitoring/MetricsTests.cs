@@ -131,10 +131,13 @@ public sealed class MetricsTests : IDisposable
                 series.ContainsKey("qublk_volume_spare_replicas{volume=db}"));
         }
 
-        // Only a cluster with a witness or an NVMe host has these.
+        // Only a cluster with a witness, an NVMe host or an expiring access has these.
         Assert.All(
             MetricCatalog.All.Except(
-                [MetricCatalog.ExcludedReplicas, MetricCatalog.Witness, MetricCatalog.NvmePath]),
+            [
+                MetricCatalog.ExcludedReplicas, MetricCatalog.Witness, MetricCatalog.NvmePath,
+                MetricCatalog.AccessExpiry,
+            ]),
             metric => Assert.Contains($"# TYPE {metric.Name} ", all));
     }
 

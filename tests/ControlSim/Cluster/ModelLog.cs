@@ -33,6 +33,8 @@ internal sealed class ModelLog : INodeMetadata
 
     public IReadOnlyList<string> Voters { get; private set; }
 
+    public LogFault? LogFault => null;
+
     public LevelQuery Levels { get; }
 
     public void Learn(ClusterState state)

@@ -91,7 +91,7 @@ public sealed class AdminErrorTests
         "POST /v1/readings/r1/renew", $"POST /v1/volumes/web/fills/{Id}/end",
         "POST /v1/nodes/a/remove", "POST /v1/nodes/a/rotate", "POST /v1/volumes/web/scrub",
         "POST /v1/balance", "POST /v1/drills/allow", "POST /v1/drills/clean", "POST /v1/volumes/web/reserve",
-        "POST /v1/jobs/1/cancel", "POST /v1/standbys/web/cancel-switch",
+        "POST /v1/jobs/1/cancel", "POST /v1/standbys/web/cancel-switch", "POST /v1/cluster/rotate",
     ];
 
     public static TheoryData<string> Orders => [.. s_orders.Keys];

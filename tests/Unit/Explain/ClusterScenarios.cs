@@ -13,6 +13,10 @@ internal static class ClusterScenarios
             .Node("gamma", node => node with { IsReachable = false, Problem = "no route" })
             .NoLeader()),
         new("no-leader-all-answer", "healthy", Healthy.NoLeader()),
+        new("voter-failed", "healthy", Healthy.Node("gamma", node => node with
+        {
+            LogProblem = "/data/metadata/raft is missing. The metadata leader gives it a new log",
+        })),
         new("node-unseen-from-here", "healthy",
             Healthy.Node("gamma", node => node with { IsReachable = false, Problem = "no route" })),
         new("node-duplicated", "healthy", Healthy.Node("alpha", node => node with

@@ -118,6 +118,7 @@ internal sealed class RandomFacts(int[] choices)
         CertificateExpiresAt = Among<DateTimeOffset?>(
             FactsBuilder.Now.AddDays(60), null, FactsBuilder.Now.AddDays(2), FactsBuilder.Now.AddDays(-2)),
         CertificateProblem = Among(null, null, "nobody\nanswers"),
+        LogProblem = Among(null, null, null, "it is\ndamaged"),
         Duplicate = Among(null, null, "two\ndaemons"),
         DiskProblem = Among(null, null, "no\ninode"),
         Orphans = Among<string[]>([], [], ["a.img"], ["a.img", "b\n.img"]),

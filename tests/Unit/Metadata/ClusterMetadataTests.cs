@@ -1,7 +1,6 @@
 using System.Text.Json;
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Raft;
 using Ublk.Testing;
 using Xunit;
 using static Ublk.Tests.Unit.Metadata.ClusterWorld;
@@ -178,12 +177,14 @@ public sealed class ClusterMetadataTests
         await node.DoneAsync(Volume("v", 1));
         await node.StopAsync();
 
-        // Otherwise an incomplete log counts as damaged, and is left untouched.
+        // Otherwise an incomplete log counts as damaged, and stays until the leader calls it needless.
         Directory.CreateDirectory(Path.Combine(node.LogPath, "log"));
-        RaftException damaged = await Assert.ThrowsAsync<RaftException>(() => node.StartAsync());
-        Assert.Contains("Keep the directory", damaged.Message, StringComparison.Ordinal);
+        node.IsCutOff = true;
+        await node.StartAsync();
         Assert.True(Directory.Exists(node.LogPath));
-        Directory.Delete(node.LogPath, recursive: true);
+        node.IsCutOff = false;
+        await Wait.UntilAsync(() => !Directory.Exists(node.LogPath), "it has its log still");
+        await node.StopAsync();
         await File.WriteAllTextAsync(Path.Combine(node.Root, "cluster.json"), "{");
         CommandException refused = await Assert.ThrowsAsync<CommandException>(() => node.StartAsync());
         Assert.Contains("cluster.json is damaged", refused.Message, StringComparison.Ordinal);

@@ -130,7 +130,8 @@ internal sealed class TestNode : IMetadataPeers
 
     public ClusterMetadata Metadata => _metadata ?? throw new InvalidOperationException("it is stopped");
 
-    public VoterReconciler Keeper => _keeper ?? throw new InvalidOperationException("it is stopped");
+    /// <summary>Whether the others count it as silent for too long.</summary>
+    public bool IsAbsent { get; set; }
 
     /// <summary>Whether it is cut off from the other nodes, except for log traffic.</summary>
     public bool IsCutOff { get; set; }
@@ -166,7 +167,10 @@ internal sealed class TestNode : IMetadataPeers
             },
             this);
         _keeper = hasKeeper
-            ? VoterReconciler.Start(_metadata, this, _ => default, TimeProvider.System, NullLogger.Instance)
+            ? VoterReconciler.Start(
+                _metadata, this, node => new(_cluster.Nodes[(int)node - 1].IsAbsent ? VoterWatch.LongMs : 0),
+                node => _cluster.Nodes[(int)node - 1]._metadata?.LogFault, TimeProvider.System,
+                NullLogger.Instance)
             : null;
     }
 

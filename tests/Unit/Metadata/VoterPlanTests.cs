@@ -111,6 +111,29 @@ public sealed class VoterPlanTests
         Assert.Equal(step, Next(world, "abd", "b", Watch(world, 2, new NodeSilence(silentMs, isAnnounced))));
     }
 
+    [Theory]
+    [InlineData(3, true, 2_999, "", "None")]
+    [InlineData(3, true, 3_000, "", "Replace -b +b")]
+    [InlineData(4, true, 3_000, "", "Replace -b +b")]
+    [InlineData(3, true, 3_000, "c", "None")]
+    [InlineData(3, false, 60_000, "", "None")]
+    [InlineData(4, false, 59_999, "", "None")]
+    [InlineData(4, false, 60_000, "", "Replace -b +d")]
+    public void AVoterWithoutALogIsReplaced(int nodes, bool isLost, long forMs, string silent, string step)
+    {
+        ClusterWorld world = Of(nodes);
+        var watch = new VoterWatch();
+        foreach (long nowMs in (long[])[0, forMs])
+        {
+            watch.See(world.State, _ => default, nowMs);
+            watch.SeeLog(AddressOf('b'), new LogFault("it is broken", isLost));
+        }
+
+        Assert.Equal(step, Next(world, "abc", silent, watch));
+        watch.SeeLog(AddressOf('c'), new LogFault("it is full", IsLost: false));
+        Assert.Equal("None", Next(world, "abc", silent, watch));
+    }
+
     [Fact]
     public void AVolumeThatMayDegradeShortensTheLimit()
     {

@@ -1,4 +1,3 @@
-using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Raft;
 using Ublk.Testing;
@@ -94,7 +93,7 @@ public sealed class VoterReconcilerTests
         TestNode lost = cluster.Nodes.First(node => node != leader && node.Metadata.IsVoter);
         TestNode spare = cluster.Nodes.First(node => !node.Metadata.IsVoter);
         await lost.StopAsync();
-        await ReplaceAsync(cluster, lost.Address);
+        await UntilReplacedAsync(cluster, lost);
         await spare.DoneAsync(Volume("v", 1));
         await Wait.UntilAsync(() => spare.Metadata.IsVoter, "it does not know that it votes");
 
@@ -113,7 +112,7 @@ public sealed class VoterReconcilerTests
         leader = await cluster.LeaderAsync();
         TestNode next = cluster.Nodes.First(node => node != leader && node.Metadata.IsVoter);
         await next.StopAsync();
-        await ReplaceAsync(cluster, next.Address);
+        await UntilReplacedAsync(cluster, next);
         await next.StartAsync();
         Assert.False(Directory.Exists(next.LogPath));
         Assert.False(next.Metadata.IsVoter);
@@ -131,33 +130,13 @@ public sealed class VoterReconcilerTests
         Directory.Delete(lost.Root, recursive: true);
         await lost.StartAsync();
         MetadataException refused = await Assert.ThrowsAsync<MetadataException>(
-            () => lost.Metadata.InviteAsync(leader.Metadata.Voters));
+            () => lost.Metadata.InviteAsync([.. cluster.Nodes.Select(node => node.Address)]));
         Assert.Contains("has lost its copy of the log", refused.Message, StringComparison.Ordinal);
-        Assert.False(Directory.Exists(lost.LogPath));
-        await ReplaceAsync(cluster, lost.Address);
         await ThreeAsync(cluster);
         leader = await cluster.LeaderAsync();
         await cluster.Nodes.First(node => node != lost && node != leader).StopAsync();
         await lost.DoneAsync(Volume("w", 1));
         Assert.NotNull(lost.Metadata.State.Volume("v"));
-    }
-
-    [Fact]
-    public async Task OnlyALostVoterIsReplacedAndOnlyByTheLeader()
-    {
-        await using MetadataTestCluster cluster = await MetadataTestCluster.OfAsync(4);
-        TestNode leader = await cluster.LeaderAsync();
-        TestNode follower = cluster.Nodes.First(node => node != leader && node.Metadata.IsVoter);
-        TestNode spare = cluster.Nodes.First(node => !node.Metadata.IsVoter);
-        MetadataException refused = await Assert.ThrowsAsync<MetadataException>(
-            () => follower.Keeper.ReplaceAsync(leader.Address));
-        Assert.Equal((MetadataError.NotLeader, leader.Address), (refused.Error, refused.Leader));
-        await ExpectAsync("it leads", () => leader.Keeper.ReplaceAsync(leader.Address));
-        await ExpectAsync("is not a voter", () => leader.Keeper.ReplaceAsync(spare.Address));
-        await spare.StopAsync();
-        await follower.StopAsync();
-        await ExpectAsync("no other node", () => leader.Keeper.ReplaceAsync(follower.Address));
-        Assert.Equal(3, leader.Metadata.Voters.Count);
     }
 
     // The removal would be committed, and leave the leader with a voter that is down.
@@ -168,8 +147,9 @@ public sealed class VoterReconcilerTests
         TestNode leader = await cluster.LeaderAsync();
         TestNode[] followers = [.. cluster.Nodes.Where(node => node != leader && node.Metadata.IsVoter)];
         await followers[0].StopAsync();
+        string spare = cluster.Running.First(node => !node.Metadata.IsVoter).Address;
         RaftException refused = await Assert.ThrowsAsync<RaftException>(
-            () => ReplaceAsync(cluster, followers[1].Address));
+            () => leader.Metadata.ChangeVotersAsync(new(VoterStepKind.Replace, followers[1].Address, spare)));
         Assert.Contains("does not follow the log", refused.Message, StringComparison.Ordinal);
         await leader.DoneAsync(Volume("v", 1));
     }
@@ -194,12 +174,6 @@ public sealed class VoterReconcilerTests
         await other.DoneAsync(Volume("v", 1));
     }
 
-    private static async Task ExpectAsync(string problem, Func<Task> replace)
-    {
-        CommandException refused = await Assert.ThrowsAsync<CommandException>(replace);
-        Assert.Contains(problem, refused.Message, StringComparison.Ordinal);
-    }
-
     private static Task ThreeAsync(MetadataTestCluster cluster, TestNode? without = null) =>
         Wait.UntilAsync(
             () => cluster.Running.Count(node => node.Metadata.IsVoter && node != without) == 3 &&
@@ -207,21 +181,10 @@ public sealed class VoterReconcilerTests
                     !voters.Contains(without?.Address ?? "", StringComparer.Ordinal)),
             "there are not three voters");
 
-    // Runs on the current leader, and retries if leadership changes midway.
-    private static async Task ReplaceAsync(MetadataTestCluster cluster, string lost)
+    private static async Task UntilReplacedAsync(MetadataTestCluster cluster, TestNode lost)
     {
-        while (true)
-        {
-            TestNode leader = await cluster.LeaderAsync();
-            try
-            {
-                await leader.Keeper.ReplaceAsync(lost);
-                return;
-            }
-            catch (Exception failure) when (
-                failure is MetadataException or RaftException { Error: not RaftError.Membership })
-            {
-            }
-        }
+        lost.IsAbsent = true;
+        await ThreeAsync(cluster, without: lost);
+        lost.IsAbsent = false;
     }
 }

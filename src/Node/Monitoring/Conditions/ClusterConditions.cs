@@ -82,6 +82,18 @@ internal static class ClusterConditions
         }
     }
 
+    /// <summary>Accesses that end soon. The leader tells.</summary>
+    public static IEnumerable<ConditionObservation> OfAccesses(ClusterState state, DateTimeOffset now) =>
+        ExpiringAccess.In(state, now).Select(access => new ConditionObservation(
+            new Condition("remote-access-expires", access.Name), true, access.Describe()));
+
+    /// <summary>A voter tells of its own log.</summary>
+    /// <param name="problem">Why it does not run; null if it does.</param>
+    public static ConditionObservation OfLog(string self, string? problem) => new(
+        new Condition("metadata-log-failed", self), problem is not null,
+        problem is null ? $"node {self} has no failed log of the metadata any more"
+            : $"node {self} does not vote on the metadata: {problem}");
+
     /// <summary>Without a leader, the first of the nodes that reach each other tells.</summary>
     /// <param name="leader">The leader's name; null for none.</param>
     /// <param name="nodes">The nodes as this one sees them; empty if it has not asked.</param>

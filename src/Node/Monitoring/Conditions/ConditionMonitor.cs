@@ -104,6 +104,10 @@ internal sealed class ConditionMonitor(MonitoringContext services)
         return
         [
             ClusterConditions.OfLeader(node.Identity.Name, leader, nodes),
+            ClusterConditions.OfLog(
+                node.Identity.Name, ((INodeMetadata)node.Metadata).LogProblem(node.Directory.Root)),
+            .. !node.Metadata.IsLeader ? [] : ClusterConditions.OfAccesses(
+                state, services.Context.Time.GetUtcNow()),
             .. silent.Length + open.Length == 0 ? [] : ClusterConditions.OfHosts(state, silent, heard),
             .. !node.Metadata.IsLeader ? [] : ClusterConditions.OfBackups(
                 state, services.Context.Time.GetUtcNow().ToUnixTimeMilliseconds(), open),

@@ -13,6 +13,9 @@ internal static class ClusterSamples
         .Select(node => new Sample(MetricCatalog.NodeReachable, [node.Name], node.IsReachable ? 1 : 0))
         .Concat(observed.Nodes.Where(node => node.IsWitness)
             .Select(node => new Sample(MetricCatalog.Witness, [node.Name], 1)))
+        .Concat(observed.ExpiringAccesses.DistinctBy(access => access.Name, StringComparer.Ordinal).Select(
+            access => new Sample(
+                MetricCatalog.AccessExpiry, [access.Name], access.ExpiresAt.ToUnixTimeSeconds())))
         .Concat(observed.State.Volumes.SelectMany(
             volume => Of(observed.FactsOf(volume)).Concat(OfPolicies(volume))));
 

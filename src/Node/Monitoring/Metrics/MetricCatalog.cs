@@ -66,6 +66,10 @@ internal static class MetricCatalog
     public static Metric CertificateExpiry { get; } = new(
         "qublk_certificate_expiry_timestamp_seconds", Gauge, "When the node's certificate expires.", "node");
 
+    public static Metric AccessExpiry { get; } = new(
+        "qublk_expiring_access_timestamp_seconds", Gauge, "When an access that expires soon does so.",
+        "access");
+
     public static Metric HasLeader { get; } = new(
         "qublk_metadata_has_leader", Gauge, "1 if the node knows a metadata leader, else 0.", "node");
 
@@ -171,7 +175,7 @@ internal static class MetricCatalog
     public static IReadOnlyList<Metric> OfCluster { get; } =
     [
         Finding, SpareReplicas, Stage, MissingBytes, NodeReachable, BackupSuccess, ExcludedReplicas, Witness,
-        NvmePath,
+        NvmePath, AccessExpiry,
         VolumeInfo, VolumeLabel, WantedReplicas, Limit, Snapshots, SnapshotBytes, SnapshotTime, StandbyAge,
         ScheduledSnapshotTime,
     ];

@@ -104,7 +104,8 @@ internal sealed partial class NvmeListener(VolumeServices host)
     private async Task<NvmeAdmission?> AdmitAsync(Client client, NvmeConnect connect)
     {
         uint serial = Interlocked.Increment(ref _controllers) % ControllersOfNode;
-        var admission = new NvmeAdmission((ushort)((host.Node.Value * ControllersOfNode) + serial));
+        var admission = new NvmeAdmission(
+            (ushort)((ClusterRules.SlotOf(host.Node.Value) * ControllersOfNode) + serial));
         if (connect.Subsystem == NvmeProtocol.DiscoveryName)
         {
             _ = await TryReadAsync();
@@ -152,7 +153,7 @@ internal sealed partial class NvmeListener(VolumeServices host)
                         where volume.Attachment?.Nvme == nqn
                         from port in ports.OrderBy(port => port.Node.Id != volume.Attachment!.Node)
                         select new NvmeDiscoveryEntry(
-                            Guid.Parse(volume.Id), (ushort)port.Node.Id, port.Host, port.Port),
+                            Guid.Parse(volume.Id), ClusterRules.SlotOf(port.Node.Id), port.Host, port.Port),
                 ];
             }
 

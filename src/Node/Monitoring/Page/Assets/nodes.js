@@ -17,6 +17,7 @@ function troublesOf(node) {
     node.diskProblem && ['warning', 'disk takes no new files'],
     ...addedDisks(node).filter(disk => disk.problem || disk.freeBytes < disk.totalBytes / 10)
       .map(disk => ['warning', `disk ${disk.name} ${disk.problem ? disk.state : 'nearly full'}`]),
+    node.logProblem && ['warning', 'its metadata log has failed'],
     node.duplicate && ['warning', 'a second daemon had its identity'],
     node.certificateProblem && ['warning', 'certificate not renewed'],
     new Date(node.certificateExpiresAt) - Date.now() < soonMs &&

@@ -1,0 +1,105 @@
+using System.Net.Sockets;
+using Ublk.ControlPlane.Raft;
+
+namespace Ublk.ControlPlane.Metadata;
+
+/// <content>
+/// A log that fails does not end the daemon, which serves volumes. The node follows the other voters, and
+/// tries its log again. If that is lost, the leader replaces it (<see cref="VoterPlan"/>).
+/// </content>
+internal sealed partial class ClusterMetadata
+{
+    // Two files of the log.
+    private const long RoomBytes = 2 << 20;
+
+    // Each attempt reads and applies the whole log.
+    private static readonly TimeSpan s_longestRetryPause = TimeSpan.FromSeconds(30);
+
+    private volatile LogFault? _fault;
+
+    public LogFault? LogFault => _part is null && Voters.Contains(_options.Address, StringComparer.Ordinal)
+        ? _fault ?? LogFault.Missing(_files.LogPath) : null;
+
+    // Without a saved state the node would not know its volumes, and a program that is too old must not run.
+    private async Task BeginOrSuspendAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            await BeginAsync(cancellationToken);
+        }
+        catch (Exception failure) when (failure is not (OperationCanceledException or SocketException) &&
+            _kept is not null && !Faulted.IsCompleted)
+        {
+            Suspend(failure);
+        }
+    }
+
+    private async Task CloseOnFaultAsync(Part part)
+    {
+        RaftException fault = await part.Log.Faulted;
+        await GuardAsync(() => InTurnAsync(
+            async () =>
+            {
+                if (_part == part)
+                {
+                    _heard = new Heard(Voters, null);
+                    Suspend(fault);
+                    _part = null;
+                    await part.Log.DisposeAsync().AsTask()
+                        .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                }
+            },
+            _ending.Token));
+    }
+
+    private async Task RetryLogAsync()
+    {
+        TimeSpan pause = s_longestPause;
+        while (true)
+        {
+            await PauseAsync(pause, _ending.Token);
+            if (_fault is null)
+            {
+                pause = s_longestPause;
+            }
+            else if (_files.HasRoom(RoomBytes))
+            {
+                await InTurnAsync(TryLogAsync, _ending.Token);
+                pause = pause * 2 < s_longestRetryPause ? pause * 2 : s_longestRetryPause;
+            }
+        }
+    }
+
+    private async Task TryLogAsync()
+    {
+        try
+        {
+            if (_part is not null)
+            {
+                return;
+            }
+
+            if (_files.HasLog && await IsNoVoterAsync([], _ending.Token))
+            {
+                await LeaveAsync();
+            }
+
+            await BeginAsync(_ending.Token);
+            _fault = null;
+        }
+        catch (Exception failure) when (!_ending.IsCancellationRequested)
+        {
+            Suspend(failure);
+        }
+    }
+
+    private void Suspend(Exception failure)
+    {
+        var fault = LogFault.Of(failure);
+        if (fault != _fault)
+        {
+            _fault = fault;
+            _logger.LogFailed(fault.Problem);
+        }
+    }
+}

@@ -1,0 +1,84 @@
+using System.Security.Cryptography.X509Certificates;
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Identity;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Wire.Sessions;
+
+namespace Ublk.Node.Peers;
+
+/// <summary>
+/// Replaces a node's saved copy of the metadata, if that is damaged or missing. Without it the node knows no
+/// member's key, so for this one request it trusts any node that the cluster's authority vouches for.
+/// </summary>
+internal sealed class SavedStateFetch(NodeDirectory directory, TimeProvider time)
+{
+    private const int MostAsked = 16;
+
+    private static readonly TimeSpan s_limit = TimeSpan.FromSeconds(5);
+
+    private readonly MetadataFiles _files = new(directory.MetadataPath);
+
+    /// <summary>The saved copy; null if there is none, but the node has a log or founds a cluster.</summary>
+    /// <param name="seeds">More addresses to ask.</param>
+    /// <exception cref="CommandException">The node has no metadata, and no other node answers.</exception>
+    public async Task<MetadataView?> ReadAsync(IReadOnlyList<string> seeds)
+    {
+        if (_files.ReadViewIfSound() is { } saved)
+        {
+            return saved;
+        }
+
+        _ = Directory.CreateDirectory(directory.MetadataPath);
+        if (await FetchAsync(seeds) is { } fetched)
+        {
+            _files.WriteView(fetched);
+            return fetched;
+        }
+
+        if (!_files.HasLog && directory.ReadBeginning() is null)
+        {
+            // The service manager starts a daemon again that ends with this code.
+            throw new CommandException(ExitCode.Failure,
+                $"{_files.ViewPath} is damaged or missing, and no other node has sent the metadata",
+                "start the daemon of another node; if its address is new, name it with --peers");
+        }
+
+        File.Delete(_files.ViewPath);
+        return null;
+    }
+
+    private async Task<MetadataView?> FetchAsync(IReadOnlyList<string> seeds)
+    {
+        NodeIdentity self = directory.Identity!;
+        IEnumerable<string> known = new AddressBook(directory.MetadataPath, () => ClusterState.Empty).Contacts
+            .Where(contact => contact.Node != self.Node).Select(contact => contact.Address).Reverse();
+        var credentials = new NodeCredentials(directory, () => ClusterState.Empty, time);
+        MetadataView?[] views = await Task.WhenAll(seeds.Concat(known).Distinct(StringComparer.Ordinal)
+            .Take(MostAsked).Select(address => AskAsync(address, credentials)));
+        return views.Where(view => view?.State.Cluster == self.Cluster).MaxBy(view => view!.State.Revision);
+    }
+
+    private async Task<MetadataView?> AskAsync(string address, NodeCredentials credentials)
+    {
+        using var late = new CancellationTokenSource(s_limit, time);
+        try
+        {
+            _ = credentials.Trust.Hear(await PeerHttp.IntroductionAtAsync(address, late.Token));
+            using var way = new PeerHttp(address, credentials.Tls.Certificate(), Identify);
+            ViewReply reply =
+                await way.AskAsync(PeerRoutes.View, null, PeerJson.Default.ViewReply, late.Token);
+            return reply.ToView(ClusterState.Empty) is { } view
+                ? new MetadataView(view.State, view.Voters, null) : null;
+        }
+        catch (Exception silent) when (silent is PeerHttpException or OperationCanceledException)
+        {
+            return null;
+        }
+
+        PeerIdentity Identify(X509Certificate2 shown) => new(
+            default,
+            credentials.Trust.IsIssued(shown, []) && time.GetUtcNow() < CertificateLife.Of(shown).EndsAt
+                ? null : "its certificate has expired, or is not from this cluster's authority");
+    }
+}

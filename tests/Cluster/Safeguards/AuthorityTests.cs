@@ -1,0 +1,99 @@
+using System.Security.Cryptography.X509Certificates;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Identity;
+using Ublk.Testing;
+using Ublk.Tests.Cluster.Snapshots;
+using Xunit;
+using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
+
+namespace Ublk.Tests.Cluster.Safeguards;
+
+/// <summary>An operator replaces the cluster's certificate authority.</summary>
+public sealed class AuthorityTests
+{
+    [Fact]
+    public async Task AfterAVotersDiskIsLostNoNodeTrustsItsAuthority()
+    {
+        await using TestCluster cluster =
+            await TestCluster.StartAsync(4, set: node => node.Settings["remote"] = "on");
+        using var workstation = new Workstation();
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode alpha, TestNode lost) = (cluster.Alpha, cluster.Gamma);
+            TestNode asked = cluster.Nodes[3];
+            await alpha.DoAsync(
+                "volume", "create", "db", "--size", "16M", "--node", "alpha", "--node", "beta");
+            await alpha.DoAsync("volume", "attach", "db", "--nbd");
+            await using BlockLoad load = await BlockLoad.StartAsync(alpha.SocketOf("db"), "db", 256);
+            (await workstation.ImportAsync(await alpha.DoAsync("access", "create", "old", "--role", "read")))
+                .Done();
+            string stolen = Assert.Single(AuthoritiesOf(lost));
+
+            await lost.KillAsync();
+            await Wait.UntilAsync(
+                async () => (await asked.AskAsync("cluster", "rotate")).Error.Contains("still trusted"),
+                () => "a rotation does not miss the lost node");
+            Assert.Contains(stolen, AuthoritiesOf(alpha));
+            await asked.DoAsync("node", "remove", lost.Name, "--yes");
+            await TestCluster.UntilVotersAsync(asked, 3);
+            Assert.Contains("access old", (await asked.DoAsync("cluster", "rotate")).Output);
+
+            TestNode[] left = [.. cluster.Nodes.Except([lost])];
+            await UntilOneAuthorityAsync(left);
+            Assert.DoesNotContain(stolen, AuthoritiesOf(alpha));
+            (await workstation.RunAsync("--cluster old status")).Done();
+            await Task.WhenAll(left.Select(node => node.RestartAsync(node.Program)));
+            await load.GoOnAsync(200);
+            await load.FinishAsync();
+            await cluster.DetachAndCompareAsync(alpha, "db");
+        });
+    }
+
+    [Fact]
+    public async Task AClusterThatAWrongClockHasLockedOutIsMended()
+    {
+        string[] released = await ReleasedProgram.CommandAsync("e7d0bda");
+        await using TestCluster cluster = await TestCluster.StartAsync(set: node =>
+        {
+            node.Program = released;
+            node.SetClock(default);
+        });
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode alpha = cluster.Alpha;
+            await alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 2 * Mebibyte });
+            byte[] bytes = await alpha.FillAsync("db", 2, seed: 1);
+            string real = Assert.Single(AuthoritiesOf(alpha));
+            string? name = (await alpha.StatusAsync()).GetProperty("leader").GetString();
+            TestNode leader = cluster.Nodes.Single(one => one.Name == name);
+            leader.SetClock(TimeSpan.FromDays(13 * 365));
+            await Wait.UntilAsync(
+                () => cluster.Nodes.All(node => !AuthoritiesOf(node).Contains(real, StringComparer.Ordinal)),
+                "the real authority is still trusted");
+            leader.SetClock(default);
+
+            await Task.WhenAll(cluster.Nodes.Select(node => node.TerminateAsync()));
+            await Task.WhenAll(cluster.Nodes.Select(node =>
+            {
+                node.Program = Qublk.Command;
+                return node.StartAsync();
+            }));
+            await TestCluster.UntilInSyncAsync(alpha, "db");
+            AreSame(bytes, await alpha.BytesAsync("db"));
+            await alpha.DoAsync("cluster", "rotate");
+            await UntilOneAuthorityAsync(cluster.Nodes);
+            using X509Certificate2 authority = X509Certificate2.CreateFromPem(LineOf(alpha));
+            Assert.False(CertificateLife.Of(authority).IsAhead(DateTimeOffset.UtcNow));
+        });
+    }
+
+    private static string LineOf(TestNode node) => File.ReadAllText(Path.Combine(node.Data, "authority.pem"));
+
+    private static string[] AuthoritiesOf(TestNode node) =>
+        [.. AuthorityLine.TermsIn(LineOf(node)).Select(term => term.Key)];
+
+    // Each of them has stored the last change, which leaves one.
+    private static Task UntilOneAuthorityAsync(IReadOnlyList<TestNode> nodes) => Wait.UntilAsync(
+        () => nodes.All(node => AuthoritiesOf(node).Length == 1 && LineOf(node) == LineOf(nodes[0])),
+        "a node trusts an old authority");
+}

@@ -1,0 +1,157 @@
+using System.Text.Json;
+using System.Text.RegularExpressions;
+using Ublk.Testing;
+using Ublk.Tests.Cluster.Findings;
+using Ublk.Tests.Cluster.Snapshots;
+using Xunit;
+
+namespace Ublk.Tests.Cluster.Safeguards;
+
+/// <summary>A node whose metadata is damaged, missing or unwritable serves on, and is mended.</summary>
+public sealed class FailedLogTests
+{
+    [Fact]
+    public async Task TheLeaderRepairsADamagedAndAMissingLog()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode alpha, TestNode beta, TestNode gamma) = (cluster.Alpha, cluster.Beta, cluster.Gamma);
+            await alpha.ServeAsync("db");
+            await using BlockLoad load = await BlockLoad.StartAsync(alpha.SocketOf("db"), "db", 256);
+            await RestartAsync(gamma, () => FlipBit(gamma));
+            await gamma.UntilLoggedAsync("is damaged");
+            await UntilRepairedAsync(gamma);
+
+            await TestCluster.UntilInSyncAsync(alpha, "db");
+            await RestartAsync(beta, () => Directory.Delete(LogOf(beta), recursive: true));
+            await UntilRepairedAsync(beta);
+            await load.FinishAsync();
+            await cluster.DetachAndCompareAsync(alpha, "db");
+
+            // Only the two repaired voters are left.
+            await alpha.KillAsync();
+            await UntilChangedAsync(beta);
+        });
+    }
+
+    [Fact]
+    public async Task VolumesGoOnWhileNoLogCanBeWritten()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "only root may mount filesystems");
+        await using TestCluster cluster =
+            await TestCluster.StartAsync(diskMebibytes: 512, filesystem: "ext4");
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode alpha, TestNode gamma) = (cluster.Alpha, cluster.Gamma);
+            await alpha.ServeAsync("db");
+            await using BlockLoad load = await BlockLoad.StartAsync(alpha.SocketOf("db"), "db", 256);
+            load.ForgetStalls();
+            await FailAsync(cluster, left: 2, gamma);
+            Assert.Contains("node gamma does not vote", (await alpha.DoAsync("status")).Output);
+            Assert.Contains(
+                await alpha.ExplainAsync("db"),
+                finding => finding.GetProperty("code").GetString() == "metadata-voter-failed");
+            Assert.NotEqual(0, (await alpha.AskAsync("upgrade", "plan", "--node", "beta")).Code);
+            await gamma.UntilLoggedAsync("metadata-log-failed");
+
+            await FailAsync(cluster, left: 1, alpha, cluster.Beta);
+            await load.GoOnAsync(500);
+            TestContext.Current.TestOutputHelper?.WriteLine(
+                $"longest pause without logs: {load.LatestStall.TotalMilliseconds:F0} ms");
+            Assert.All(cluster.Nodes, node => Assert.True(node.IsRunning));
+
+            await RestartAsync(alpha, () => { });
+            await load.GoOnAsync(200);
+            await Task.WhenAll(cluster.Nodes.Select(node => SetAttributeAsync(node, "-i")));
+            await TestCluster.UntilAsync(alpha, status => Voting(status) == 3, "all vote again");
+            await UntilChangedAsync(alpha);
+            await load.FinishAsync();
+            await cluster.DetachAndCompareAsync(alpha, "db");
+        });
+    }
+
+    [Fact]
+    public async Task TheAdviceForTheOnlyVoterLeadsToAWorkingCluster()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(strangers: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode voter, TestNode other, TestNode third) = (cluster.Alpha, cluster.Beta, cluster.Gamma);
+            await voter.ServeAsync("db");
+            await using BlockLoad load = await BlockLoad.StartAsync(voter.SocketOf("db"), "db", 256);
+            await RestartAsync(other, () => File.WriteAllText($"{other.Data}/metadata/cluster.json", "{"));
+            await load.GoOnAsync(200);
+
+            await RestartAsync(voter, () => FlipBit(voter));
+            await load.GoOnAsync(200);
+            string advice = Regex.Match((await other.DoAsync("status")).Output, "qublk (metadata .*)")
+                .Groups[1].Value;
+            await voter.TerminateAsync();
+            (await voter.AskAsync("metadata", "recover", "--data", voter.Data, "--yes")).Refused(7, advice);
+            await voter.DoAsync([.. advice.Split(' '), "--yes"]);
+            (await voter.AskAsync([.. advice.Split(' '), "--yes"])).Refused(2, "without --from-copy");
+            Assert.True(File.Exists($"{LogOf(voter)}.old-1/log/data/0"));
+            await voter.StartAsync();
+            await UntilChangedAsync(other);
+
+            // New voters get a state that no entry of the log has made.
+            await third.DoAsync(
+                "node", "join", await cluster.TokenAsync(), "--address", third.Address, "--name", third.Name);
+            await TestCluster.UntilVotersAsync(voter, 3);
+            await load.FinishAsync();
+            await cluster.DetachAndCompareAsync(voter, "db");
+            await voter.KillAsync();
+            await UntilChangedAsync(third);
+            await third.DoAsync("node", "rotate", other.Name);
+            Assert.NotNull(await third.VolumeAsync("db"));
+        });
+    }
+
+    private static string LogOf(TestNode node) => Path.Combine(node.Data, "metadata", "raft");
+
+    private static void FlipBit(TestNode node)
+    {
+        using FileStream page = File.Open($"{LogOf(node)}/log/data/0", FileMode.Open);
+        page.Position = 200;
+        int before = page.ReadByte();
+        page.Position--;
+        page.WriteByte((byte)(before ^ 1));
+    }
+
+    private static async Task RestartAsync(TestNode node, Action meanwhile)
+    {
+        await node.TerminateAsync();
+        meanwhile();
+        await node.StartAsync();
+    }
+
+    // On ext4, an immutable file refuses writes also through descriptors that are open.
+    private static Task SetAttributeAsync(TestNode node, string change) =>
+        Qublk.ToolAsync("chattr", "-R", change, LogOf(node));
+
+    // The last voter may never find out, because without a majority nothing is written to its log.
+    private static async Task FailAsync(TestCluster cluster, int left, params TestNode[] nodes)
+    {
+        await Task.WhenAll(nodes.Select(node => SetAttributeAsync(node, "+i")));
+        await Wait.UntilAsync(
+            async () =>
+            {
+                _ = await cluster.Alpha.AskAsync("token", "create");
+                return await cluster.Alpha.TryStatusAsync() is { } status && Voting(status) <= left;
+            },
+            () => "the logs have not failed");
+    }
+
+    private static int Voting(JsonElement status) => status.GetProperty("nodes").EnumerateArray().Count(
+        node => node.GetProperty("isVoter").GetBoolean() && node.Member("logProblem") is null);
+
+    private static async Task UntilRepairedAsync(TestNode node)
+    {
+        await node.UntilLoggedAsync("no longer a metadata voter");
+        await TestCluster.UntilAsync(node, status => Voting(status) == 3, "all vote again");
+    }
+
+    private static Task UntilChangedAsync(TestNode node) => Wait.UntilAsync(
+        async () => (await node.AskAsync("token", "create")).Code == 0, () => "the metadata takes no change");
+}
