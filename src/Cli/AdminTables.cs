@@ -405,6 +405,8 @@ internal static class AdminTables
         .Where(disk => disk.Problem is not null)
         .Select(disk => $"{disk.Title()} takes no new files, and so no new replicas ({disk.Problem})")
         .Prepend(node.LogProblem is { } problem ? $"node {node.Name} does not vote: {problem}" : null)
+        .Concat((node.Unreached ?? []).Select(
+            other => $"node {node.Name} does not reach node {other}, which is running; check the network"))
         .Prepend(node.Duplicate).OfType<string>();
 
     private static string Place(string node, string? disk) => disk is null ? node : $"{node}/{disk}";

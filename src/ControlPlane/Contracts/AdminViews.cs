@@ -293,6 +293,9 @@ internal sealed record JobView
 
     /// <summary>When it began.</summary>
     public required DateTimeOffset BeganAt { get; init; }
+
+    /// <summary>When it ended; absent while it runs, or if an older release has ended it.</summary>
+    public DateTimeOffset? EndedAt { get; init; }
 }
 
 /// <summary>One condition of a volume, and what to do about it.</summary>

@@ -27,6 +27,7 @@ internal static class EventKinds
         "node-duplicated", "disk-unwritable", "snapshot-damaged", "snapshot-not-copied", "backup-moved",
         "metadata-log-failed", "remote-access-expires",
         "released", "standby-failed", "standby-diverged", "standby-promoted", "volume-demoted",
+        "link-broken", "metadata-resigned",
     ];
 
     private static readonly string[] s_notes =
@@ -46,6 +47,7 @@ internal static class EventKinds
     private static readonly Dictionary<string, string> s_endings = new(StringComparer.Ordinal)
     {
         ["node-heard"] = "node-silent",
+        ["link-restored"] = "link-broken",
         ["taken-over"] = "failover",
         ["quorum-restored"] = "quorum-lost",
         ["host-back"] = "host-silent",
@@ -71,7 +73,7 @@ internal static class EventKinds
     private static readonly string[] s_nodePrefixes =
     [
         "node-", "daemon-", "key-", "orphan-", "metadata-", "disk-", "certificate-", "authority-", "audit-",
-        "notify-", "remote-", "snapshot-unreadable",
+        "notify-", "remote-", "link-", "snapshot-unreadable",
     ];
 
     /// <summary>Every kind that this release emits.</summary>

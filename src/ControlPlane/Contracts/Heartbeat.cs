@@ -85,4 +85,8 @@ internal readonly record struct HeardNode(uint Node, long AgeMs);
 /// <param name="Volume">Its name.</param>
 /// <param name="IsServed">Whether it is served.</param>
 /// <param name="InSync">Places of the replicas that are in sync.</param>
-internal sealed record HeldVolume(string Volume, bool IsServed, IReadOnlyList<int> InSync);
+internal sealed record HeldVolume(string Volume, bool IsServed, IReadOnlyList<int> InSync)
+{
+    /// <summary>True if the node has never served it, and gets nowhere with it; else null.</summary>
+    public bool? IsStuck { get; init; }
+}

@@ -66,6 +66,11 @@ internal sealed record NodeView
     /// <summary>Why it is unreachable; null if it answers.</summary>
     public string? Problem { get; init; }
 
+    /// <summary>
+    /// The running nodes to which its link is broken; absent for none. Only the links of voters are known.
+    /// </summary>
+    public IReadOnlyList<string>? Unreached { get; init; }
+
     /// <summary>Whether it keeps the cluster's metadata.</summary>
     public required bool IsVoter { get; init; }
 
@@ -138,6 +143,9 @@ internal sealed record NodeView
 
     /// <summary>Its disks; may be null if it has only its data directory.</summary>
     public IReadOnlyList<DiskView>? Disks { get; init; }
+
+    /// <summary>False if its link to a node is known to be broken.</summary>
+    public bool Reaches(string node) => Unreached?.Contains(node, StringComparer.Ordinal) != true;
 
     /// <summary>Whether another node has taken its place, so that it never returns.</summary>
     public bool IsReplaced() => Name == ReplaceNode.NameOf(Id);

@@ -311,6 +311,9 @@ internal sealed record NodeReport
     /// </summary>
     public IReadOnlyList<ControlNote>? Control { get; init; }
 
+    /// <summary>The broken links that it knows as a voter; null from an older release.</summary>
+    public IReadOnlyList<NodeLink>? BrokenLinks { get; init; }
+
     /// <summary>What scheduled snapshots may take of each disk; null from an older release.</summary>
     public IReadOnlyDictionary<string, long>? ScheduleSpaceBytes { get; init; }
 }

@@ -15,6 +15,7 @@ namespace Ublk.ControlPlane.Control;
 internal sealed class ClusterController(uint self, ControlOptions options)
 {
     private readonly NodeWatch _watch = new(self, options);
+    private readonly LinkWatch _links = new(options);
     private readonly Dictionary<(string Volume, Type Kind), Work> _work = [];
     private readonly SortedDictionary<string, ControlNote> _told = new(StringComparer.Ordinal);
 
@@ -26,11 +27,23 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
     private HostChoice Hosts => field ??= new HostChoice(_watch);
 
+    private StuckHosts Stuck => field ??= new StuckHosts(_watch, options);
+
+    private LeadHandover Handover => field ??= new LeadHandover(self, _watch, _links);
+
+    /// <inheritdoc cref="LinkWatch.Broken"/>
+    public IReadOnlyList<NodeLink> BrokenLinks => _links.Broken;
+
     /// <summary>The reported notes that still apply.</summary>
     public IReadOnlyList<ControlNote> Notes => [.. _told.Values];
 
     /// <summary>Records a heartbeat, including this node's own.</summary>
-    public void Hear(Heartbeat beat, long nowMs) => _watch.Hear(beat, nowMs);
+    public void Hear(Heartbeat beat, long nowMs)
+    {
+        _watch.Hear(beat, nowMs);
+        _links.Hear(beat, nowMs);
+        Stuck.Hear(beat);
+    }
 
     /// <summary>The nodes recently heard by this node, to include in its heartbeats.</summary>
     public IReadOnlyList<HeardNode> HeardAt(long nowMs) => _watch.HeardAt(nowMs);
@@ -73,6 +86,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     public ControlPlan Decide(ControlMoment moment)
     {
         _watch.Pass(moment.NowMs, moment.Voters);
+        _links.Pass(moment);
         for (int i = 0; i < moment.State.Nodes.Count; i++)
         {
             NodeRecord node = moment.State.Nodes[i];
@@ -88,15 +102,22 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             _watch.Meet(leader, moment.NowMs);
         }
 
+        List<ControlNote> notes = [.. ReturnsIn(moment), .. _links.TakeNotes(moment)];
         if (!moment.Leads || !_watch.IsSteady)
         {
             _told.Clear();
             _pathless.Clear();
-            return _missed.Count == 0 ? ControlPlan.Empty : new ControlPlan([], ReturnsIn(moment));
+            Stuck.Clear();
+            return notes.Count == 0 ? ControlPlan.Empty : new ControlPlan([], notes);
+        }
+
+        if (Handover.Decide(moment) is { } why)
+        {
+            string own = moment.State.Node(self)!.Name;
+            return new([], [.. notes, new ControlNote("metadata-resigned", own, why)]) { Resigns = true };
         }
 
         var actions = new List<ControlAction>();
-        List<ControlNote> notes = ReturnsIn(moment);
         foreach (NodeRecord node in moment.State.Nodes)
         {
             if (node.Standing != NodeStanding.Removed)
@@ -129,6 +150,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     private ControlAction? NextAction(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
     {
         bool lacksPath = LacksPath(moment, volume);
+        bool isStuck = Stuck.HasFailed(volume, moment.NowMs);
         if (volume is not { Standing: VolumeStanding.Ready, Attachment: { } attachment })
         {
             return null;
@@ -137,6 +159,11 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         if (lacksPath || _watch.IsSilent(attachment.Node, moment.NowMs))
         {
             return FailOver(moment, volume, lacksPath ? "out of the NVMe host's reach" : "silent", notes);
+        }
+
+        if (isStuck)
+        {
+            return FailOver(moment, volume, "unable to serve it", notes);
         }
 
         if (_told.ContainsKey(volume.Name) &&
@@ -169,7 +196,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     {
         if (volume.Attachment is not { } attachment ||
             (_told.GetValueOrDefault(volume.Name)?.Kind == "failover-waits" &&
-                _watch.IsThere(attachment.Node, nowMs) && !_pathless.ContainsKey(volume.Name)))
+                _watch.IsThere(attachment.Node, nowMs) && !_pathless.ContainsKey(volume.Name) &&
+                !Stuck.FailedFor(volume).Contains(attachment.Node)))
         {
             _ = _told.Remove(volume.Name);
         }
@@ -226,7 +254,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         string cause = $"node {host}, which has volume {volume.Name}, is {trouble}";
         NodeRecord? to = null;
         string? problem = FailoverRules.ProblemOf(volume, standby?.Node ?? 0, moment.UnixMs) ??
-            Hosts.Choose(moment.State, volume, moment.NowMs, out to);
+            Hosts.Choose(moment, volume, moment.BrokenLinks ?? BrokenLinks, Stuck.FailedFor(volume), out to);
         if (problem is not null || to is null)
         {
             Tell(volume.Name, new ControlNote("failover-waits", volume.Name, $"{cause}; {problem}"), notes);

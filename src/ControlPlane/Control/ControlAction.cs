@@ -31,6 +31,9 @@ internal sealed record ControlMoment(
     /// <summary>The node that this one follows as the leader; null for none.</summary>
     public uint? Leader { get; init; }
 
+    /// <summary>The broken links, for a forecast; null for those that the heartbeats show.</summary>
+    public IReadOnlyList<NodeLink>? BrokenLinks { get; init; }
+
     /// <summary>The volumes to decide about, if a forecast needs only some; null for all.</summary>
     public IReadOnlyList<VolumeRecord>? Only { get; init; }
 }
@@ -44,4 +47,7 @@ internal sealed record ControlPlan(IReadOnlyList<ControlAction> Actions, IReadOn
 
     /// <summary>How many actions go into one command. If several do, all nodes have its level.</summary>
     public int ActionsPerCommand { get; init; } = 1;
+
+    /// <summary>Whether this node is to give up the lead of the metadata.</summary>
+    public bool Resigns { get; init; }
 }

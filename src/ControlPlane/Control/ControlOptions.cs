@@ -34,6 +34,17 @@ internal sealed record ControlOptions
     /// </summary>
     public int PathlessMs { get; init; } = 15_000;
 
+    /// <summary>
+    /// How long a link is broken, beyond <see cref="SilenceMs"/>, before that is an event and a leader gives
+    /// way. An election stops changes for 2 s, which is too much for a few lost heartbeats.
+    /// </summary>
+    public int BrokenLinkMs { get; init; } = 6000;
+
+    /// <summary>
+    /// How long a host that has got a volume by a failover may get nowhere with it, before the next is tried.
+    /// </summary>
+    public int StuckHostMs { get; init; } = 15_000;
+
     /// <summary>How long a node may be down before its replicas are rebuilt elsewhere; 0 for never.</summary>
     public long RebuildMs { get; init; } = 600_000;
 

@@ -17,6 +17,7 @@ internal sealed record LiveNode(Heartbeat Beat, long AliveMs)
         {
             Node = report.Node, Nonce = 1, HasDevices = report.HasDevices ?? true, IsPausing = false,
             Level = report.Level ?? 0, Heard = [],
+            LogFault = report.LogProblem is { } problem ? new LogFault(problem, IsLost: false) : null,
             NvmePaths = Heartbeat.VolumesOf(report.NvmePaths),
             Volumes =
             [
@@ -46,14 +47,13 @@ internal sealed record FailoverForecast(
     public static FailoverForecast Of(
         ControlMoment now, IReadOnlyList<LiveNode> live, ControlOptions options, uint lost)
     {
-        uint[] voters = [.. now.Voters.Where(one => one != lost && live.Any(node => node.Beat.Node == one))];
+        NodeLink[] broken = [.. (now.BrokenLinks ?? []).Where(link => !link.Has(lost))];
         Dictionary<string, (uint?, long)> takeOvers = new(StringComparer.Ordinal);
-        if (voters.Length < QuorumRule.MajorityOf(now.Voters.Count))
+        if (LeaderOf(now, live, broken, lost) is not { } leader)
         {
             return new FailoverForecast(null, takeOvers, []);
         }
 
-        uint leader = voters.OrderBy(voter => voter != now.Leader).First();
         var controller = new ClusterController(leader, options);
 
         // The clock runs only for volumes that may fail over, and long only for one that has to pause first.
@@ -63,7 +63,11 @@ internal sealed record FailoverForecast(
                 volume => volume.Attachment?.Node == lost && volume.Failover != FailoverPolicy.Manual),
         ];
         bool mustPause = served.Any(volume => FailoverRules.ProblemOf(volume, now.UnixMs) is not null);
-        live = [.. live.Select(node => node with { Beat = node.Beat with { Heard = [] } })];
+        live =
+        [
+            .. live.Where(node => !broken.Contains(NodeLink.Of(leader, node.Beat.Node)))
+                .Select(node => node with { Beat = node.Beat with { Heard = [] } }),
+        ];
 
         // The past counts, because the controller prefers nodes that have been steady. The node dies at 0.
         const long Period = ControlOptions.PeriodMs;
@@ -76,8 +80,11 @@ internal sealed record FailoverForecast(
                 controller.Hear(node.Beat, pastMs + ms);
             }
 
-            var moment = new ControlMoment(now.State, now.Voters, ms > 0, pastMs + ms, now.UnixMs + ms);
-            foreach (ControlAction action in controller.Decide(moment with { Only = served }).Actions
+            var moment = new ControlMoment(now.State, now.Voters, ms > 0, pastMs + ms, now.UnixMs + ms)
+            {
+                Only = served, BrokenLinks = broken,
+            };
+            foreach (ControlAction action in controller.Decide(moment).Actions
                 .Where(action => action is TakeOverAction or ReleaseAction))
             {
                 takeOvers[action.Volume] = ((action as TakeOverAction)?.Command.Node, ms);
@@ -85,5 +92,21 @@ internal sealed record FailoverForecast(
         }
 
         return new FailoverForecast(leader, takeOvers, controller.Notes);
+    }
+
+    // The lead ends up with the voter that has the fewest broken links.
+    private static uint? LeaderOf(
+        ControlMoment now, IReadOnlyList<LiveNode> live, NodeLink[] broken, uint lost)
+    {
+        uint[] working =
+        [
+            .. now.Voters.Where(voter => voter != lost &&
+                live.Any(node => node.Beat.Node == voter && node.Beat.LogFault is null)),
+        ];
+        return working
+            .Where(voter => working.Count(other => !broken.Contains(NodeLink.Of(voter, other))) >=
+                QuorumRule.MajorityOf(now.Voters.Count))
+            .OrderBy(voter => (broken.Count(link => link.Has(voter)), voter != now.Leader))
+            .Select(voter => (uint?)voter).FirstOrDefault();
     }
 }

@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Control;
@@ -6,6 +7,9 @@ namespace Ublk.ControlPlane.Control;
 /// <summary>Chooses the failover target for a volume whose host is silent.</summary>
 internal sealed class HostChoice(NodeWatch watch)
 {
+    /// <summary>How many hosts are tried in a row. If all fail, the cause is hardly theirs.</summary>
+    public const int MostHosts = 3;
+
     // Among nodes of equal rank, those that were unreachable within this time are chosen last.
     private const int SteadyMs = 60_000;
 
@@ -13,14 +17,20 @@ internal sealed class HostChoice(NodeWatch watch)
     // that a node is about to get do not count, or the volumes of one application would be parted.
     private IReadOnlyList<VolumeRecord>? _counted;
     private Dictionary<uint, int> _attachments = [];
+    private ExportAddresses _addresses = new([]);
 
     /// <summary>Chooses the node.</summary>
+    /// <param name="broken">The broken links.</param>
+    /// <param name="failed">The hosts that have failed to serve the volume.</param>
     /// <param name="chosen">The node; null if none is suitable.</param>
     /// <returns>A message that says why no node is suitable; null if one was chosen.</returns>
-    public string? Choose(ClusterState state, VolumeRecord volume, long nowMs, out NodeRecord? chosen)
+    public string? Choose(
+        ControlMoment moment, VolumeRecord volume, IReadOnlyList<NodeLink> broken,
+        IReadOnlyCollection<uint> failed, out NodeRecord? chosen)
     {
+        (ClusterState state, long nowMs) = (moment.State, moment.NowMs);
         chosen = null;
-        if (ShortageOf(state, volume, nowMs) is { } shortage)
+        if (ShortageOf(state, volume, broken, nowMs) is { } shortage)
         {
             return shortage;
         }
@@ -41,15 +51,40 @@ internal sealed class HostChoice(NodeWatch watch)
                 (attachment.Nvme is null ? "" : " and serves NVMe/TCP");
         }
 
+        Count(state);
+        fit = Array.FindAll(fit, node => HasFreeAddresses(state, volume, node));
+        if (fit.Length == 0)
+        {
+            return "no other node can take over: other volumes have taken its port or socket on each";
+        }
+
+        bool Reaches(NodeRecord node, ReplicaRecord replica) =>
+            !broken.Contains(NodeLink.Of(node.Id, replica.Node));
+        fit = Array.FindAll(fit, node => broken.Count == 0 || WriterNeeds.ShortageOf(
+            volume, replica => watch.IsThere(replica.Node, nowMs) && Reaches(node, replica)) is null);
+        if (fit.Length == 0)
+        {
+            return $"no other node reaches enough of its replicas{LinksTo(state, volume, broken)}";
+        }
+
+        if (failed.Contains(attachment.Node) && watch.IsThere(attachment.Node, nowMs) &&
+            (failed.Count >= MostHosts || fit.All(node => failed.Contains(node.Id))))
+        {
+            return $"no further node is tried; see 'qublk volume show {volume.Name}'";
+        }
+
         IReadOnlyList<int> inSync = watch.BeatOf(attachment.Node)?.Of(volume)?.InSync ?? [];
 
         // A program below the cluster's level may not learn that it has got the volume.
         chosen = fit
-            .OrderByDescending(node => watch.BeatOf(node.Id)!.Level >= state.Level)
+            .OrderBy(node => failed.Contains(node.Id))
+            .ThenByDescending(node => watch.BeatOf(node.Id)!.Level >= state.Level)
             .ThenByDescending(node => HasPath(volume, node.Id))
+            .ThenBy(node => volume.Replicas.Count(
+                replica => watch.IsThere(replica.Node, nowMs) && !Reaches(node, replica)))
             .ThenByDescending(node => RankOf(volume, node.Id, inSync))
             .ThenByDescending(node => watch.AliveMs(node.Id, nowMs) >= SteadyMs)
-            .ThenBy(node => AttachmentsOf(state, node.Id))
+            .ThenBy(node => _attachments.GetValueOrDefault(node.Id))
             .ThenBy(node => node.Id).First();
         return null;
     }
@@ -71,19 +106,28 @@ internal sealed class HostChoice(NodeWatch watch)
             ? HostPort.HostOf(to.Address) + nbd[colon..] : nbd;
     }
 
-    private int AttachmentsOf(ClusterState state, uint node)
+    private static string LinksTo(ClusterState state, VolumeRecord volume, IReadOnlyList<NodeLink> broken) =>
+        string.Concat(broken.Where(link => volume.Replicas.Any(replica => link.Has(replica.Node)))
+            .Select(link => $"; {link.TitleIn(state)} is broken"));
+
+    // The scheduler of a released volume chooses its node and its frontends anew.
+    private bool HasFreeAddresses(ClusterState state, VolumeRecord volume, NodeRecord node) =>
+        volume.Failover == FailoverPolicy.Release ||
+        _addresses.AreFree(volume.Name, volume.Attachment!, state.Node(volume.Attachment!.Node), node);
+
+    private void Count(ClusterState state)
     {
         if (!ReferenceEquals(_counted, state.Volumes))
         {
             _counted = state.Volumes;
             _attachments = _counted.Select(volume => volume.Attachment).OfType<AttachmentRecord>()
                 .CountBy(attachment => attachment.Node).ToDictionary();
+            _addresses = new ExportAddresses(_counted);
         }
-
-        return _attachments.GetValueOrDefault(node);
     }
 
-    private string? ShortageOf(ClusterState state, VolumeRecord volume, long nowMs)
+    private string? ShortageOf(
+        ClusterState state, VolumeRecord volume, IReadOnlyList<NodeLink> broken, long nowMs)
     {
         bool IsThere(ReplicaRecord replica) => watch.IsThere(replica.Node, nowMs);
         string NodesOf(Func<ReplicaRecord, bool> which) => string.Join(", ", volume.Replicas.Where(which)
@@ -96,7 +140,8 @@ internal sealed class HostChoice(NodeWatch watch)
         string excluded = NodesOf(replica => volume.IsExcluded(replica.Id) && IsThere(replica));
         return $"{there} of its {group.Replicas.Count} replicas are reachable, and {needed} are needed; " +
             $"unreachable: {NodesOf(replica => group.Replicas.Contains(replica.Id) && !IsThere(replica))}" +
-            (excluded.Length == 0 ? "" : $"; excluded, and so without the newest writes: {excluded}");
+            (excluded.Length == 0 ? "" : $"; excluded, and so without the newest writes: {excluded}") +
+            LinksTo(state, volume, broken);
     }
 
     private bool IsFit(NodeRecord node, AttachmentRecord attachment, long nowMs) =>

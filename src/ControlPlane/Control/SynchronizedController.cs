@@ -25,6 +25,18 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         }
     }
 
+    /// <inheritdoc cref="LinkWatch.Broken"/>
+    public IReadOnlyList<NodeLink> BrokenLinks
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _controller.BrokenLinks;
+            }
+        }
+    }
+
     /// <summary>Whether a decision may become due before the next heartbeat.</summary>
     public bool IsAlert
     {
@@ -123,9 +135,11 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         }
 
         long unixMs = time.GetUtcNow().ToUnixTimeMilliseconds();
-        return FailoverForecast.Of(
-            new ControlMoment(state, voters, Leads: true, NowMs, unixMs) { Leader = self }, live,
-            options, lost);
+        var moment = new ControlMoment(state, voters, Leads: true, NowMs, unixMs)
+        {
+            Leader = self, BrokenLinks = BrokenLinks,
+        };
+        return FailoverForecast.Of(moment, live, options, lost);
     }
 
     /// <summary>Records the end of an action.</summary>

@@ -11,8 +11,8 @@ internal static class ClusterCauses
 
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =
-        [NoLeader, VoterFailed, Duplicated, CertificateExpired, CertificateNotRenewed, CertificateExpires,
-            DiskUnwritable, DiskNearlyFull, AtRisk, DiskShort, Unseen, Versions, Orphans];
+        [NoLeader, VoterFailed, Links, Duplicated, CertificateExpired, CertificateNotRenewed,
+            CertificateExpires, DiskUnwritable, DiskNearlyFull, AtRisk, DiskShort, Unseen, Versions, Orphans];
 
     private static IEnumerable<Finding> NoLeader(VolumeSituation s)
     {
@@ -41,6 +41,13 @@ internal static class ClusterCauses
             $"node {node.Name} does not vote on the metadata, because its log does not run: " +
             $"{Phrase.OneLine(node.LogProblem!)}. I/O is not affected.",
             OperatorCommand.ShowNode(node.Name)));
+
+    private static IEnumerable<Finding> Links(VolumeSituation s) =>
+        BrokenLinks.Between(s.Nodes, s.Facts.Nodes.Select(node => node.Name)).Select(link => Findings.Of(
+            FindingCode.LinkBroken, Severity.Warning,
+            $"{link}: both are running, but they do not reach each other. Volume {s.Volume} may stop at " +
+            "the next failure, or wait for a failover or a rebuild. Repair the network between them.",
+            OperatorCommand.ListNodes));
 
     private static IEnumerable<Finding> Duplicated(VolumeSituation s) =>
         s.Nodes.Union(s.Voters).Where(node => node.Duplicate is not null).Select(node => Findings.Of(

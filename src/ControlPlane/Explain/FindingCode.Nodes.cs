@@ -7,6 +7,10 @@ internal static partial class FindingCode
     /// <remarks>Check the network between the queried node and the replica's node.</remarks>
     public const string NodeUnseen = "node-unseen-from-here";
 
+    /// <summary>Two running nodes do not reach each other, and the volume uses one of them.</summary>
+    /// <remarks>Repair the network between them. Neither node is lost, so replace nothing.</remarks>
+    public const string LinkBroken = "link-broken";
+
     /// <summary>In the last hour, a second daemon had a node's identity. It has stopped itself.</summary>
     /// <remarks>Move the clone's data directory away before its daemon starts again.</remarks>
     public const string NodeDuplicated = "node-duplicated";

@@ -1,7 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Explain;
 
@@ -31,7 +30,7 @@ internal sealed class NodeAbsence(
     /// <summary>What would stop, if the node's own volumes were attached elsewhere.</summary>
     public IEnumerable<Stop> StopsWithout(NodeView node) => VolumesOf(node)
         .Where(volume => !CanExclude(volume, node))
-        .Select(volume => StopOf(volume, node) ?? StopOfWriter(volume, node))
+        .Select(volume => StopOf(volume, node) ?? StopOfWriter(volume, node) ?? StopOfLinks(volume, node))
         .Prepend(StopOfMetadata(node)).OfType<Stop>()
         .Concat(_shared.Where(s => s.Facts.Record.AttachmentOn(node.Id) is not null).Select(s => new Stop(
             new Obstacle("migration", $"the live migration that shares volume {s.Volume} would break",
@@ -50,19 +49,22 @@ internal sealed class NodeAbsence(
         NodeView[] away =
         [
             .. voters.Where(one => one.Id != node.Id &&
-                (!one.IsReachable || one.MaintenanceSince is not null || one.Level < level)),
+                (!one.Votes() || one.MaintenanceSince is not null || one.Level < level)),
         ];
-        if (!node.IsVoter || voters.Length - away.Length - 1 >= QuorumRule.MajorityOf(voters.Length))
+        NodeView[] left = [.. voters.Where(one => one.Id != node.Id).Except(away)];
+        if (!node.IsVoter || BrokenLinks.LeaveMajority(left, voters.Length))
         {
             return null;
         }
 
         bool isGrowing = voters.Length == 2 &&
             nodes.Count(one => one.IsVoter || one.IsReachable) >= VoterPlan.Three;
+        string[] faults =
+            [.. away.Select(one => $"node {one.Name} {WhyAway(one)}"), .. BrokenLinks.Among(left)];
         string why;
-        if (away.Length > 0)
+        if (faults.Length > 0)
         {
-            why = Phrase.And(away.Select(one => $"node {one.Name} {WhyAway(one)}"));
+            why = Phrase.And(faults);
         }
         else if (isGrowing)
         {
@@ -76,12 +78,13 @@ internal sealed class NodeAbsence(
         return new Stop(
             new Obstacle("majority", $"the metadata would lose its majority: {why}",
                 OperatorCommand.ListNodes.Line),
-            IsUnavoidable: away.Length == 0 && !isGrowing);
+            IsUnavoidable: faults.Length == 0 && !isGrowing);
     }
 
     private static string WhyAway(NodeView voter) => voter switch
     {
         { MaintenanceSince: not null } => "is in maintenance",
+        { LogProblem: not null } => "has no running log",
         { IsReachable: true } => "runs too old a program",
         _ => "does not answer",
     };
@@ -133,6 +136,37 @@ internal sealed class NodeAbsence(
         }
 
         return $" ('qublk volume set {s.Volume} --degrade auto' lets it go on with fewer)";
+    }
+
+    // The writer's reports tell what it reaches itself, but nothing of the node that gets the volume next.
+    private Stop? StopOfLinks(VolumeSituation s, NodeView node)
+    {
+        if (s.AttachedNode != node.Name)
+        {
+            return null;
+        }
+
+        NodeView[] hosts =
+        [
+            .. nodes.Where(one => one.Id != node.Id &&
+                one is { IsReachable: true, IsWitness: false, Standing: NodeStanding.Active }),
+        ];
+        string[] staying =
+        [
+            .. s.Deciding.Where(one => one is { IsInSync: true, NodeView.MaintenanceSince: null } &&
+                one.Node != node.Name).Select(one => one.Node),
+        ];
+        bool CanWrite(NodeView host) => s.Groups.All(group => group.WriteQuorum <= group.Members.Count(
+            one => staying.Contains(one.Node, StringComparer.Ordinal) && host.Reaches(one.Node)));
+        if (hosts.Any(CanWrite) || BrokenLinks.Between(hosts, staying).ToArray() is not [_, ..] links)
+        {
+            return null;
+        }
+
+        return new Stop(
+            new Obstacle("quorum", $"volume {s.Volume} would lose its quorum: {Phrase.And(links)}",
+                OperatorCommand.Explain(s.Volume).Line),
+            IsUnavoidable: false, s);
     }
 
     // The next writer needs more replicas than the present one if W is less than a majority.

@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Runtime;
 
@@ -41,6 +42,8 @@ internal static class Shortfall
             { IsNodeReplaced: true } first => (
                 $"{first.Label} never returns, because that node was replaced",
                 OperatorCommand.Show(situation.Volume)),
+            { NodeView.Unreached: [var other, ..] } first when !first.CanAnswer => (
+                $"repair {NodeLink.TitleOf(first.Node, other)} first", OperatorCommand.ListNodes),
             { IsNodeReachable: false } first => ($"bring back node {first.Node} first: start its daemon",
                 OperatorCommand.StartDaemon(first.Node)),
             { IsOpen: true } first => (
@@ -67,6 +70,13 @@ internal static class Shortfall
         // Without a writer nobody reports a stage, and a new writer does not ask an excluded replica.
         if (!left.Exists(one => one.View is { MissingRegions: null or 0 }) || !left.TrueForAll(one =>
             one.IsNodeReachable && (one.CanAnswer || one is { Decides: false, Fault: ReplicaFault.None })))
+        {
+            return "";
+        }
+
+        // A node behind a broken link is running, and has its files.
+        if (wanted.Select(one => one.NodeView).Append(s.Node(s.AttachedNode))
+            .Any(node => node is { IsReachable: false, Unreached: not null }))
         {
             return "";
         }

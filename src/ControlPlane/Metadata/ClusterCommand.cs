@@ -343,7 +343,11 @@ internal sealed record BeginJob(JobRecord Job) : ClusterCommand;
 /// <param name="Step">The number of steps before it.</param>
 /// <param name="Result">What was done, or what failed and what was undone.</param>
 /// <param name="ExitCode">0 on success.</param>
-internal sealed record EndJobStep(ulong Job, int Step, string Result, int ExitCode) : ClusterCommand;
+internal sealed record EndJobStep(ulong Job, int Step, string Result, int ExitCode) : ClusterCommand
+{
+    /// <summary>Unix time in milliseconds. It needs no level: no command's effect depends on it.</summary>
+    public long? AtMs { get; init; }
+}
 
 /// <summary>
 /// Gives up all other replicas of a detached volume without a joint configuration, and so all writes that

@@ -91,6 +91,8 @@ internal sealed partial class ClusterMetadata
     public async Task<ulong> BarrierHereAsync(CancellationToken cancellationToken = default) =>
         (await NewestHereAsync(cancellationToken)).Revision;
 
+    public Task ResignAsync() => _part?.Log.ResignAsync() ?? Task.CompletedTask;
+
     /// <summary>Passes a command on to the leader, for a node that cannot reach it.</summary>
     /// <param name="command">JSON of the command.</param>
     /// <param name="cancellationToken">Ends the wait; it may be carried out nevertheless.</param>

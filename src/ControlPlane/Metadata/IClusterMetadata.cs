@@ -61,6 +61,9 @@ internal interface INodeMetadata : IClusterMetadata
     /// <summary>The fault of the log as a message with its remedy; null for none.</summary>
     /// <param name="data">The node's data directory.</param>
     string? LogProblem(string data) => LogFault?.Describe(Voters.Count, Leader is not null, data);
+
+    /// <summary>Lets another voter lead, if this node does. Ends when it may be elected again.</summary>
+    Task ResignAsync();
 }
 
 /// <summary>Why the cluster's metadata did not answer.</summary>

@@ -142,6 +142,16 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
     /// <summary>Unix time in milliseconds.</summary>
     public long BeganAtMs { get; init; }
 
+    /// <summary>When its latest step ended, in the same way; null if an older release has had it.</summary>
+    public long? EndedAtMs { get; init; }
+
+    /// <summary>
+    /// Whether it succeeds only if nothing would stop without its node. It needs no level, which would keep
+    /// an upgrade from using maintenance: if an older voter forgets it, only the first check is made.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool ChecksStop { get; init; }
+
     /// <summary>Number of steps that have ended.</summary>
     public int Ended { get; init; }
 
@@ -204,6 +214,7 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
     {
         Steps = [.. Steps.Skip(1)],
         Ended = Ended + 1,
+        EndedAtMs = end.AtMs,
         Result = ExitCode == 0 && end.ExitCode != 0 ? end.Result : Result ?? end.Result,
         ExitCode = ExitCode == 0 ? end.ExitCode : ExitCode,
     };

@@ -67,6 +67,9 @@ internal sealed partial class RaftLog
         }
     }
 
+    /// <inheritdoc cref="Resignation"/>
+    public async Task ResignAsync() => await Resignation.RunAsync(_raft, _gate, _options.Time, _ending.Token);
+
     private async Task<byte[]> ProposeEnteredAsync(
         ReadOnlyMemory<byte> command, CancellationToken cancellationToken)
     {

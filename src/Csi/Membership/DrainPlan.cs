@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using QuorumRule = Ublk.Replication.State.QuorumRule;
 
@@ -158,7 +159,7 @@ internal sealed class DrainPlan(
         string advice = $"if its files are lost, run 'qublk node join TOKEN --replaces {member.Name}' in " +
             "its daemon's pod";
         if (VolumesOn(member).FirstOrDefault(volume => volume.IsChanging || volume.Snapshots?.AtRisk > 0 ||
-            volume.Replicas.Count(IsFit) < NeededBy(volume)) is { } needy)
+            !AreEnough(volume.Replicas.Where(IsFit), volume, member)) is { } needy)
         {
             return $"volume {needy.Name} may need its old files; {advice}";
         }
@@ -180,6 +181,16 @@ internal sealed class DrainPlan(
     private bool IsFit(ReplicaView replica) =>
         replica.Decides && replica.IsSound() && !_away.Contains(replica.Node);
 
+    // The volume's next host is one of the nodes that stay, and must reach the replicas.
+    private bool AreEnough(IEnumerable<ReplicaView> fit, VolumeView volume, Member going) =>
+        HostsWithout(going).Select(host => fit.Count(one => host.Reaches(one.Node)))
+            .DefaultIfEmpty(fit.Count()).Max() >= NeededBy(volume);
+
+    private IEnumerable<NodeView> HostsWithout(Member going) =>
+        from one in members
+        where one.Name != going.Name && !one.View.IsWitness && !_away.Contains(one.Name)
+        select one.View;
+
     private MemberStep? WaitFor(VolumeView volume, Member member)
     {
         if (volume.IsChanging || volume.Replicas.Any(one => !one.IsWanted()))
@@ -189,15 +200,19 @@ internal sealed class DrainPlan(
 
         ReplicaView[] others = [.. volume.Replicas.Where(one => one.Node != member.Name)];
         ReplicaView[] unfit = [.. others.Where(one => !IsFit(one))];
-        if (others.Length - unfit.Length >= NeededBy(volume))
+        if (AreEnough(others.Where(IsFit), volume, member))
         {
             return null;
         }
 
-        if (unfit.Length > 0)
+        string[] faults =
+        [
+            .. unfit.Select(one => WhyUnfit(one.Node)),
+            .. BrokenLinks.Between(HostsWithout(member), others.Where(IsFit).Select(one => one.Node)),
+        ];
+        if (faults.Length > 0)
         {
-            return new(member, $"volume {volume.Name} would lose its quorum, because " +
-                Phrase.And(unfit.Select(one => WhyUnfit(one.Node))));
+            return new(member, $"volume {volume.Name} would lose its quorum, because {Phrase.And(faults)}");
         }
 
         if (!HasSpareNode(volume))
@@ -246,7 +261,7 @@ internal sealed class DrainPlan(
         cluster.Jobs.Where(job => job.Title == title).MaxBy(job => job.BeganAt) switch
         {
             { Stage: JobStage.Running } job => new(member, $"the {title} runs; see 'qublk job {job.Id}'"),
-            { Stage: JobStage.Failed } job when now - job.BeganAt < s_jobRetry =>
+            { Stage: JobStage.Failed } job when now - (job.EndedAt ?? job.BeganAt) < s_jobRetry =>
                 new(member, $"the {title} has failed, and will be repeated: {job.Step}"),
             _ => new(member, $"the {title} begins", begin),
         };
@@ -258,21 +273,28 @@ internal sealed class DrainPlan(
 
     private string? MajorityObstacle(Member member)
     {
-        string[] others =
-            [.. from one in members where one.View.IsVoter && one.Name != member.Name select one.Name];
-        string[] away = Array.FindAll(others, _away.Contains);
-        if (!member.View.IsVoter || others.Length - away.Length >= QuorumRule.MajorityOf(VoterPlan.Three))
+        NodeView[] others =
+            [.. from one in members where one.View.IsVoter && one.Name != member.Name select one.View];
+        NodeView[] away = Array.FindAll(others, one => !one.Votes() || _away.Contains(one.Name));
+        NodeView[] left = [.. others.Except(away)];
+        if (!member.View.IsVoter || BrokenLinks.LeaveMajority(left, VoterPlan.Three))
         {
             return null;
         }
 
-        if (away.Length == 0 && members.Count >= VoterPlan.Three)
+        string[] faults =
+        [
+            .. away.Select(
+                one => one.LogProblem is null ? WhyUnfit(one.Name) : $"node {one.Name} has no running log"),
+            .. BrokenLinks.Among(left),
+        ];
+        if (faults.Length == 0 && members.Count >= VoterPlan.Three)
         {
             return "the metadata is still getting its third voter";
         }
 
         return "the metadata would lose its majority, because " +
-            (away.Length > 0 ? Phrase.And(away.Select(WhyUnfit))
+            (faults.Length > 0 ? Phrase.And(faults)
                 : "it has fewer than three voters; add nodes, or set the chart's drainGuard=false");
     }
 

@@ -294,13 +294,23 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
     public async Task MoveAsync(
         string volume, AttachmentRecord from, NodeRecord to, CancellationToken cancellationToken)
     {
+        if (await TryMoveAsync(volume, from, to, cancellationToken) is { } failure)
+        {
+            throw failure;
+        }
+    }
+
+    /// <summary>Like MoveAsync, but returns a failure that is due to the new host.</summary>
+    public async Task<CommandException?> TryMoveAsync(
+        string volume, AttachmentRecord from, NodeRecord to, CancellationToken cancellationToken)
+    {
         // A drill's own clients do not leave for a move: their failed requests are part of its proof.
         bool isForced = DrillVolume.Is(Metadata.State.Volume(volume));
         var request = PeerAttachRequest.As(volume, from);
         if (from.Nvme is not null)
         {
             await NvmeOperations.MoveAsync(this, request, to, cancellationToken);
-            return;
+            return null;
         }
 
         try
@@ -320,11 +330,12 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
         try
         {
             _ = await AskAsync(to.Id, NodeRpcs.Attach, PeerRequestFor(volume, from, to), cancellationToken);
+            return null;
         }
         catch (CommandException failure)
         {
             _ = await AskAsync(from.Node, NodeRpcs.Attach, request, CancellationToken.None);
-            throw new CommandException(failure.Code,
+            return new CommandException(failure.Code,
                 $"volume {volume} was not moved, because node {to.Name} could not attach it: " +
                 failure.Message);
         }

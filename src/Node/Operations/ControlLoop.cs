@@ -130,6 +130,11 @@ internal sealed class ControlLoop : IAsyncDisposable
             ControlLog.Noted(_log, note);
         }
 
+        if (plan.Resigns)
+        {
+            Background.Start("resignation of the leader", node.Metadata.ResignAsync());
+        }
+
         foreach (ControlAction[] actions in plan.Actions.Chunk(plan.ActionsPerCommand))
         {
             Task<CommandAnswer> proposed = ProposeAsync(

@@ -39,8 +39,8 @@ internal sealed class DetachedLag
     /// Whether a writer would find every acknowledged write. Recovered metadata may have forgotten a writer
     /// that still runs, which only an operator may fence.
     /// </summary>
-    public bool MayAttach => (HasEnough(WriterNeeds.Of) || WriterNeeds.CanExcludeOthers(_volume, HasAll)) &&
-        _open.Any(one => _state.Node(one.Replica.Node) is { TakesData: true }) && !IsAheadOfMetadata;
+    public bool MayAttach =>
+        (HasEnough(WriterNeeds.Of) || WriterNeeds.CanExcludeOthers(_volume, HasAll)) && !IsAheadOfMetadata;
 
     public bool IsAheadOfMetadata => _open.Any(
         one => one.Status.Epoch > _volume.Epoch || one.Status.Configuration > _volume.Configuration.Number);

@@ -47,7 +47,9 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
 
     /// <summary>Records the end of a step.</summary>
     public Task<CommandAnswer> EndAsync(EndJobStep end, CancellationToken cancellationToken) =>
-        ExecuteAsync(end, IsLocal(end.Job), cancellationToken);
+        ExecuteAsync(
+            end with { AtMs = time.GetUtcNow().ToUnixTimeMilliseconds() }, IsLocal(end.Job),
+            cancellationToken);
 
     /// <summary>Returns a job once it differs from the given version, or after some seconds.</summary>
     /// <exception cref="CommandException">There is no such job.</exception>
@@ -102,6 +104,8 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
                 ExitCode = job.IsRunning ? 0 : job.ExitCode,
                 Version = before?.Version ?? 0,
                 BeganAt = DateTimeOffset.FromUnixTimeMilliseconds(job.BeganAtMs),
+                EndedAt = job is { IsRunning: false, EndedAtMs: { } endedMs }
+                    ? DateTimeOffset.FromUnixTimeMilliseconds(endedMs) : null,
             };
             return _shown[job.Id] = view == before ? view : view with { Version = view.Version + 1 };
         }

@@ -1,4 +1,5 @@
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Metadata.Nvme;
@@ -103,11 +104,38 @@ internal sealed class ObservedCluster
     public bool HasJobsElsewhere =>
         _answers.Reports.Any(one => one.Value.Jobs is [_, ..] && State.Node(one.Key)?.Name != _known.Self);
 
+    /// <summary>The broken links that the answering voters know.</summary>
+    public IReadOnlyList<NodeLink> BrokenLinks => field ??=
+    [
+        .. _answers.Reports.Values.SelectMany(report => report.BrokenLinks ?? []).Distinct()
+            .Where(link => _members.ContainsKey(link.Low) && _members.ContainsKey(link.High))
+            .OrderBy(link => (link.Low, link.High)),
+    ];
+
+    public ExportAddresses ExportAddresses => field ??= new(State.Volumes);
+
+    /// <summary>The metadata, with the addresses at which the nodes are reached now.</summary>
+    public ClusterState CurrentState => field ??=
+        _known.Addresses is { } book ? State with { Nodes = [.. State.Nodes.Select(book.Current)] } : State;
+
     /// <summary>The disks of the reachable nodes.</summary>
     public IReadOnlyList<NodeCapacity> Rooms => field ??= [.. Nodes.SelectMany(node => node.Rooms())];
 
     /// <summary>A node's report; null if it does not answer.</summary>
     public NodeReport? ReportOf(uint node) => _answers.Reports.GetValueOrDefault(node);
+
+    /// <summary>Says that a broken link hides a node of a volume from this one; null if none does.</summary>
+    public string? BrokenLinkTo(VolumeRecord volume) => BrokenLinks
+        .Where(link => volume.Replicas.Select(replica => replica.Node).Append(volume.Attachment?.Node ?? 0)
+            .Any(node => link == NodeLink.Of(Self?.Id ?? 0, node)))
+        .Select(link => $"{link.TitleIn(State)} is broken").FirstOrDefault();
+
+    public VolumeSituation[] Situations() =>
+        [.. State.Volumes.Select(volume => new VolumeSituation(FactsOf(volume)))];
+
+    /// <inheritdoc cref="NodeAbsence.StopsWithout"/>
+    public Stop[] StopsWithout(NodeRecord node) =>
+        [.. new NodeAbsence(Nodes, Situations(), State.Level).StopsWithout(ViewOf(node))];
 
     /// <summary>The attached node's report on a volume; null if it is detached or not reported.</summary>
     public AttachmentReport? AttachmentOf(VolumeRecord volume)
@@ -181,6 +209,9 @@ internal sealed class ObservedCluster
                 ? DateTimeOffset.FromUnixTimeMilliseconds(maintenance.SinceMs) : null,
             IsReachable = report is not null,
             Problem = _answers.Problems.GetValueOrDefault(node.Id),
+            Unreached = BrokenLinks.Where(link => link.Has(node.Id))
+                .Select(link => _members[link.Low == node.Id ? link.High : link.Low].Name)
+                .ToArray() is [_, ..] unreached ? unreached : null,
             IsVoter = _known.Voters.Contains(node.Address, StringComparer.Ordinal),
             LogProblem = report?.LogProblem,
             IsLeader = _known.Leader == node.Address,

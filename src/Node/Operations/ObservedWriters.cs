@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Runtime;
 
@@ -43,24 +44,44 @@ internal static class ObservedWriters
                 $"reach {there}; bring the others back or remove them first";
     }
 
-    /// <summary>Prefers a node with a replica in sync; otherwise any node that answers.</summary>
+    /// <summary>
+    /// Prefers a node that reaches all replicas and has one in sync; otherwise any node that answers.
+    /// </summary>
     /// <param name="loadOf">Orders the nodes that are equally good.</param>
+    /// <param name="failed">The hosts that have failed, once for each attempt. They come last.</param>
+    /// <exception cref="CommandException">No node can take the volume.</exception>
     public static NodeRecord NextHost(
         this ObservedCluster observed, VolumeRecord volume, AttachmentRecord? leaving,
-        Func<uint, int>? loadOf = null)
+        Func<uint, int>? loadOf = null, IReadOnlyList<uint>? failed = null)
     {
         (ClusterState state, bool isDevice) = (observed.State, leaving is { IsDevice: true });
         bool MayHave(uint node) => node != leaving?.Node && state.Node(node) is { TakesData: true } &&
             observed.ReportOf(node) is { } report && !(report.KnownLevel < state.Level) &&
             !(isDevice && report.HasDevices == false) &&
             (leaving?.Nvme is null || report.NvmePaths is not null);
-        uint best = volume.Replicas.Zip(observed.ReplicasOf(volume))
+        bool HasFreeAddresses(uint node) => leaving is null || observed.ExportAddresses.AreFree(
+            volume.Name, leaving, observed.CurrentState.Node(leaving.Node),
+            observed.CurrentState.Node(node)!);
+
+        // A failure may be due to a broken link, and only those of the voters are known.
+        failed ??= [];
+        IEnumerable<uint> fit = volume.Replicas.Zip(observed.ReplicasOf(volume))
             .OrderBy(one => (!one.Second.IsWell(), !one.Second.Decides, loadOf?.Invoke(one.First.Node)))
             .Select(one => one.First.Node).Concat(state.Nodes.Select(node => node.Id))
-            .OrderBy(node => observed.NvmePathOf(volume, node) is null).FirstOrDefault(MayHave);
-        return state.Node(best) ?? throw new CommandException(ExitCode.Failure,
-            $"no other node can take volume {volume.Name}: no active node " +
-            $"{(isDevice ? "with the ublk driver " : "")}{(leaving?.Nvme is null ? "" : "with NVMe/TCP ")}" +
-            "is reachable");
+            .OrderBy(node => failed.Count(one => one == node))
+            .ThenBy(node => observed.NvmePathOf(volume, node) is null)
+            .ThenBy(node => observed.BrokenLinks.Count(
+                link => volume.Replicas.Any(replica => link == NodeLink.Of(node, replica.Node))))
+            .ThenBy(node => failed.Count > 0 && !observed.Nodes.Any(one => one.Id == node && one.IsVoter))
+            .Where(MayHave);
+        if (state.Node(fit.FirstOrDefault(HasFreeAddresses)) is { } best)
+        {
+            return best;
+        }
+
+        string why = fit.Any() ? "other volumes have taken its port or socket on each"
+            : $"no active node {(isDevice ? "with the ublk driver " : "")}" +
+                $"{(leaving?.Nvme is null ? "" : "with NVMe/TCP ")}is reachable";
+        throw new CommandException(ExitCode.Failure, $"no other node can take volume {volume.Name}: {why}");
     }
 }

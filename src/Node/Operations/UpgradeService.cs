@@ -29,8 +29,11 @@ internal sealed class UpgradeService(
         LiveNode[] live =
             [.. now.Nodes.Select(node => now.ReportOf(node.Id)).OfType<NodeReport>().Select(LiveNode.Of)];
         var moment = new ControlMoment(
-            state, [.. now.Nodes.Where(node => node.IsVoter).Select(node => node.Id)], Leads: true, 0,
-            time.GetUtcNow().ToUnixTimeMilliseconds());
+            now.CurrentState, [.. now.Nodes.Where(node => node.IsVoter).Select(node => node.Id)], Leads: true,
+            0, time.GetUtcNow().ToUnixTimeMilliseconds())
+        {
+            BrokenLinks = now.BrokenLinks,
+        };
         WhatIfView losses = NodeLossForecast.Of(
             now, without: null, lost =>
                 FailoverForecast.Of(moment, live, cluster.Node.Control.Options, lost));
@@ -40,7 +43,7 @@ internal sealed class UpgradeService(
         {
             Nodes = [.. now.Nodes.Where(node => state.Node(node.Id)!.IsMember)],
         };
-        return new UpgradePlanner(view, SituationsIn(now), losses, [.. now.Jobs]).Plan();
+        return new UpgradePlanner(view, now.Situations(), losses, [.. now.Jobs]).Plan();
     }
 
     public async Task<JobView> MaintainAsync(
@@ -58,7 +61,7 @@ internal sealed class UpgradeService(
         ClusterState begun = cluster.Metadata.State;
         JobRecord job = MaintenanceJob.Of(
             begun, NodeIn(begun, node), [.. stops.Select(stop => stop.Volume?.Volume).OfType<string>()]);
-        return await jobs.BeginAsync(job, cancellationToken);
+        return await jobs.BeginAsync(job with { ChecksStop = !request.IsForced }, cancellationToken);
     }
 
     public async Task<NodeView> EndMaintenanceAsync(string node, CancellationToken cancellationToken)
@@ -84,7 +87,7 @@ internal sealed class UpgradeService(
 
         ObservedCluster now = await cluster.ObserveAsync(
             state, cluster.Metadata.Leader, _ => true, QueryTimeout.Long, cancellationToken);
-        return [.. new NodeAbsence(now.Nodes, SituationsIn(now), state.Level).StopsWithout(now.ViewOf(node))];
+        return now.StopsWithout(node);
     }
 
     private BeginMaintenance MaintenanceOf(ClusterState state, NodeRecord node, Stop[] stops) =>
@@ -96,7 +99,4 @@ internal sealed class UpgradeService(
                 $"nothing was changed: without node {node.Name}, " +
                 $"{string.Join("; ", stops.Select(stop => stop.Obstacle.Text))}. To accept that: " +
                 $"qublk node maintain {node.Name} --force");
-
-    private static VolumeSituation[] SituationsIn(ObservedCluster now) =>
-        [.. now.State.Volumes.Select(volume => new VolumeSituation(now.FactsOf(volume)))];
 }

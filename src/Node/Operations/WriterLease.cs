@@ -19,6 +19,7 @@ internal sealed class WriterLease : IAsyncDisposable
     private readonly ClusterAccess _cluster;
     private readonly VolumeRecord _volume;
     private readonly AttachmentHold _hold;
+    private readonly List<uint> _failed = [];
     private bool _hasAttached;
 
     /// <param name="holder">Names the work, as in "a snapshot".</param>
@@ -38,11 +39,25 @@ internal sealed class WriterLease : IAsyncDisposable
         }
 
         ObservedCluster observed = await _cluster.ReadForAsync(_volume.Name, CancellationToken.None);
-        if (ClusterAccess.NewestOf(_volume, observed.State) is { Attachment: null } volume)
+        if (ClusterAccess.NewestOf(_volume, observed.State) is not { Attachment: null } volume)
         {
-            _hasAttached = true;
-            _ = await _cluster.TryAttachWriterAsync(
-                observed, volume, host ?? observed.NextHost(volume, null), default);
+            return;
+        }
+
+        _hasAttached = true;
+        NodeRecord next = host ?? observed.NextHost(volume, null, failed: _failed);
+        try
+        {
+            _ = await _cluster.TryAttachWriterAsync(observed, volume, next, default);
+        }
+        catch (CommandException failure) when (failure.Code == ExitCode.TimedOut && host is null &&
+            _failed.Count == 0 && observed.LagOf(volume).MayAttach &&
+            observed.NextHost(volume, null, failed: [next.Id]).Id != next.Id)
+        {
+            // Enough replicas answer here, so that host may have a broken link. Somebody waits for the
+            // result, so only one more is tried.
+            _failed.Add(next.Id);
+            await AttachAsync();
         }
     }
 

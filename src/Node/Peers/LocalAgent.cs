@@ -76,6 +76,7 @@ internal sealed class LocalAgent(
             Attachments = await volumes.ReportAsync(only),
             Lost = volumes.Lost,
             Control = control.Notes,
+            BrokenLinks = control.BrokenLinks,
             ScheduleSpaceBytes =
                 disks.ToDictionary(disk => disk.Name, Snapshots.ScheduleSpaceOf, StringComparer.Ordinal),
         });

@@ -115,10 +115,15 @@ internal sealed class Chores(ControlOptions options)
             return Begin(goal, JobRecord.Restore([volume]));
         }
 
-        bool mayWork = volume.Attachment is null
-            ? volume.IsComplete && !goal.Observed.Nodes.Any(node => node.Level < ClusterRules.JobsLevel) &&
-                goal.Observed.LagOf(volume).MayAttach
-            : goal.Writer is { Stage: PrimaryStage.Serving };
+        string? obstacle = ObstacleToWork(goal);
+        bool mayWork = obstacle is null;
+        ReplicaRecord? lost = mayWork || goal.Steps.Any(one => one.Step.IsLeavingLost) ? null
+            : volume.Replicas.FirstOrDefault(one => volume.IsWanted(one.Id) && IsLost(goal, one));
+        if (goal.HasHeld("hindered", lost is not null, Goal.GoneMs))
+        {
+            return new Wait($"the rebuild of replica {lost!.Id} waits, because {obstacle}", LimitMs: null);
+        }
+
         if (volume.IsChanging)
         {
             long limitMs = knowsAllWork ? Leftovers.AbandonedMs : Leftovers.UnknownJobMs;
@@ -148,6 +153,45 @@ internal sealed class Chores(ControlOptions options)
         return waiting;
     }
 
+    // A restore that has failed or was cancelled stays so until an operator acts, which may take long.
+    private static bool IsAtRest(VolumeRecord volume) =>
+        volume.IsComplete || volume is { Restore.Problem: not null, IsPaused: false };
+
+    // Why the volume has no writer, and cannot get one; null if it has or can.
+    private static string? ObstacleToWork(Goal goal)
+    {
+        (VolumeRecord volume, ObservedCluster observed) = (goal.Volume, goal.Observed);
+        if (volume.Attachment is not null)
+        {
+            return goal.Writer is { Stage: PrimaryStage.Serving } ? null
+                : observed.BrokenLinkTo(volume) ?? "the volume is attached, but not served";
+        }
+
+        if (!IsAtRest(volume))
+        {
+            return volume.IsPaused ? "the volume is paused" : "the volume is not filled yet";
+        }
+
+        if (observed.Nodes.FirstOrDefault(node => node.Level < ClusterRules.JobsLevel) is { } old)
+        {
+            return $"the volume is detached, and node {old.Name} runs release 0.1";
+        }
+
+        DetachedLag lag = observed.LagOf(volume);
+        if (lag.IsAheadOfMetadata)
+        {
+            return "the other replicas are ahead of the metadata, so only an operator may attach the volume";
+        }
+
+        if (!lag.MayAttach)
+        {
+            return observed.BrokenLinkTo(volume) ?? "too few other replicas answer";
+        }
+
+        return goal.State.Nodes.Any(node => node.TakesData && observed.ReportOf(node.Id) is not null)
+            ? null : "no active node answers that could attach the volume";
+    }
+
     private bool MayNeedWork(VolumeRecord volume) =>
         volume.IsChanging || volume is { Standing: VolumeStanding.Deleting } or { Restore.Problem: null } ||
         (volume.Attachment?.IsTemporary ?? !_wholeAtMs.ContainsKey((volume.Id, volume.Version))) ||
@@ -162,6 +206,11 @@ internal sealed class Chores(ControlOptions options)
     private bool IsLost(ReplicaRecord replica) => _facts.Lost.Contains(replica.Node) ||
         (options.RebuildMs > 0 && _badSinceMs.TryGetValue((replica.Node, replica.Disk), out long sinceMs) &&
             _facts.NowMs - sinceMs >= options.RebuildMs);
+
+    // A node may answer without sending heartbeats.
+    private bool IsLost(Goal goal, ReplicaRecord replica) =>
+        IsLost(replica) &&
+        (goal.Observed.ReportOf(replica.Node) is null || !_facts.Lost.Contains(replica.Node));
 
     // The wait is that of a rebuild, because a former host that returns by then may get the volume back.
     private bool IsSettled(VolumeRecord volume) =>
@@ -189,13 +238,11 @@ internal sealed class Chores(ControlOptions options)
         }
 
         bool isFree = mayWork && !_facts.Jobs.Any(job => job.Concerns(volume)) && !DrillVolume.Is(volume) &&
-            volume is { IsComplete: true, Sharing: null };
+            IsAtRest(volume) && volume.Sharing is null;
         var upkeep =
             new ReplicaUpkeep(goal.State, volume.WithFindingOf(goal.Writer), observed.ReplicasOf(volume))
         {
-            // A node may answer without sending heartbeats.
-            IsLost = replica => IsLost(replica) &&
-                (observed.ReportOf(replica.Node) is null || !_facts.Lost.Contains(replica.Node)),
+            IsLost = replica => IsLost(goal, replica),
             IsSettled = IsSettled(volume),
             HasUnrecordedSnapshots = replica =>
                 observed.StatusOf(volume, replica)?.SnapshotBytes is not null &&
@@ -223,7 +270,8 @@ internal sealed class Chores(ControlOptions options)
                 Begin(goal, job);
         }
 
-        if (isFree && IsScrubDue(volume) && observed.ReplicasOf(volume).All(replica => replica.IsWell()))
+        if (isFree && volume.IsComplete && IsScrubDue(volume) &&
+            observed.ReplicasOf(volume).All(replica => replica.IsWell()))
         {
             yield return Scrub(goal);
         }

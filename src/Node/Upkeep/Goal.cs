@@ -90,8 +90,21 @@ internal sealed record Goal(
         async (operations, end) => await operations.Cluster.TryExecuteAsync(command, Volume, end)));
 
     /// <summary>The node that has the volume, or the least busy one that could get it.</summary>
-    public NodeRecord Host() =>
-        State.Node(Volume.Attachment?.Node ?? 0) ?? Observed.NextHost(Volume, null, Round.Budget.SentBy);
+    public NodeRecord Host() => State.Node(Volume.Attachment?.Node ?? 0) ??
+        Observed.NextHost(Volume, null, Round.Budget.SentBy, Memory.FailedHosts);
+
+    /// <summary>Like Act, but after the failure of one host, another gets its attempt at once.</summary>
+    /// <param name="run">Returns the failure if it is due to the host.</param>
+    public Decision ActOn(
+        NodeRecord host, string name, string text,
+        Func<ClusterOperations, CancellationToken, Task<CommandException?>> run)
+    {
+        var action = new Act(name, text, async (operations, ended) =>
+            await run(operations, ended) is { } failure ? new HostFailure(host.Id, failure) : true);
+        bool isNext = Memory.Results.GetValueOrDefault(name) is { IsDueToHost: true } &&
+            !Memory.FailedHosts.Contains(host.Id) && Memory.FailedHosts.Count < HostChoice.MostHosts;
+        return isNext ? action : Attempt(action);
+    }
 
     /// <summary>Enough replicas answer for a change to come into force.</summary>
     public Decision? NeedQuorum()
@@ -103,10 +116,12 @@ internal sealed record Goal(
             return null;
         }
 
-        return new Wait(
-            $"volume {Volume.Name} reaches {there} of its replicas, and needs {group.WriteQuorum}; bring " +
-            "the others back or, if they are lost for good, see 'qublk volume accept-loss --help'",
-            Memory.HadWriter ? Round.Options.PatienceMs : ShortLimitMs);
+        string why = Observed.BrokenLinkTo(Volume) is { } link
+            ? $"{link}, so the leader reaches {there} of the replicas of volume {Volume.Name}, and needs " +
+                $"{group.WriteQuorum}; repair the network"
+            : $"volume {Volume.Name} reaches {there} of its replicas, and needs {group.WriteQuorum}; bring " +
+                "the others back or, if they are lost for good, see 'qublk volume accept-loss --help'";
+        return new Wait(why, Memory.HadWriter ? Round.Options.PatienceMs : ShortLimitMs);
     }
 
     /// <summary>A writer serves the volume. A detached volume is attached without a frontend.</summary>
@@ -120,11 +135,13 @@ internal sealed record Goal(
         }
 
         Memory.HadWriter = true;
-        return Writer?.Stage switch
+        return LeaveCutOffHost() ?? Writer?.Stage switch
         {
             PrimaryStage.Serving => null,
             PrimaryStage.Reconciling => new Progress("its writer is making the replicas equal"),
-            _ => new Wait($"volume {Volume.Name} is not served; {SeeExplain}", Round.Options.PatienceMs),
+            _ => new Wait(
+                Observed.BrokenLinkTo(Volume) ?? $"volume {Volume.Name} is not served; {SeeExplain}",
+                Round.Options.PatienceMs),
         };
     }
 
@@ -155,20 +172,56 @@ internal sealed record Goal(
         Writer?.Places.Any(place => place.Stage == ReplicaStage.Resyncing) == true &&
         StalledMs() < ShortLimitMs;
 
+    // The replicas answer the leader, but not the temporary writer. An import cannot go on with another.
+    private Decision? LeaveCutOffHost()
+    {
+        bool lacksQuorum = Writer is { Stage: PrimaryStage.Claiming or PrimaryStage.Failed } or
+            { Stage: PrimaryStage.Serving, LacksLease: true };
+        bool isCutOff = lacksQuorum && Volume.Attachment is { IsTemporary: true } &&
+            Volume is { Filling: null } or { Restore: not null } && Observed.LagOf(Volume).MayAttach;
+        uint host = isCutOff ? Volume.Attachment!.Node : 0;
+        if (UnchangedMs("cut off", host) < ShortLimitMs || !isCutOff || !State.Nodes.Any(node =>
+            node.TakesData && node.Id != host && Observed.ReportOf(node.Id) is not null &&
+            !Memory.FailedHosts.Contains(node.Id)))
+        {
+            return null;
+        }
+
+        Memory.NoteFailedHost(host);
+        return Act(
+            "leave", $"leaving node {State.Node(host)?.Name}, which does not reach enough replicas",
+            (operations, ended) => operations.Cluster.ReleaseAsync(Volume.Name, isOwn: true, ended));
+    }
+
+    private async Task<CommandException?> AttachAsync(
+        ClusterAccess cluster, NodeRecord host, CancellationToken ended)
+    {
+        string? refusal;
+        try
+        {
+            refusal = await cluster.TryAttachWriterAsync(Observed, Volume, host, ended);
+        }
+        catch (CommandException failure) when (failure.Code != ExitCode.Busy)
+        {
+            return failure;
+        }
+
+        if (refusal is not null)
+        {
+            throw new CommandException(ExitCode.TimedOut, refusal);
+        }
+
+        return null;
+    }
+
     private Decision Attach()
     {
         try
         {
             NodeRecord host = Host();
-            return Act(
-                "attach", $"attaching it to node {host.Name} for this work", async (operations, ended) =>
-            {
-                if (await operations.Cluster.TryAttachWriterAsync(Observed, Volume, host, ended)
-                    is { } refusal)
-                {
-                    throw new CommandException(ExitCode.TimedOut, refusal);
-                }
-            });
+            return ActOn(
+                host, "attach", $"attaching it to node {host.Name} for this work",
+                (operations, ended) => AttachAsync(operations.Cluster, host, ended));
         }
         catch (CommandException noHost)
         {

@@ -4,13 +4,23 @@ using Ublk.ControlPlane.Metadata;
 namespace Ublk.Node.Upkeep;
 
 /// <param name="FailingSinceMs">When the first of the attempts began that have failed in a row.</param>
-internal sealed record ActionResult(object? Value, CommandException? Failure, long AtMs, long FailingSinceMs);
+internal sealed record ActionResult(object? Value, CommandException? Failure, long AtMs, long FailingSinceMs)
+{
+    /// <summary>Whether it has failed as a <see cref="HostFailure"/>.</summary>
+    public bool IsDueToHost { get; init; }
+}
+
+/// <summary>The answer of an action that another host might have carried out.</summary>
+internal sealed record HostFailure(uint Node, CommandException Failure);
 
 /// <summary>
 /// What earlier rounds have seen of one goal. A new leader lacks it, which only makes waits begin again.
 /// </summary>
 internal sealed class GoalMemory
 {
+    // A restore tries for ever. Older failures are forgotten, which gives their hosts another chance.
+    private const int KeptHostFailures = 16;
+
     private readonly Dictionary<string, (object? Value, long SinceMs)> _watched = new(StringComparer.Ordinal);
     private readonly Dictionary<uint, long> _missing = [];
     private long _advances;
@@ -20,6 +30,9 @@ internal sealed class GoalMemory
 
     /// <summary>The disks on which a new replica has failed.</summary>
     public List<(uint Node, string Disk, Decision.End Failure)> Avoided { get; } = [];
+
+    /// <summary>The nodes that could not serve the volume, once for each of the last attempts.</summary>
+    public List<uint> FailedHosts { get; } = [];
 
     /// <summary>Whether it is certain that no other leader has worked on the goal.</summary>
     public bool IsFirstRun { get; init; }
@@ -51,6 +64,15 @@ internal sealed class GoalMemory
         }
 
         return nowMs - last.SinceMs;
+    }
+
+    public void NoteFailedHost(uint node)
+    {
+        FailedHosts.Add(node);
+        if (FailedHosts.Count > KeptHostFailures)
+        {
+            FailedHosts.RemoveAt(0);
+        }
     }
 
     public void Advance() => _advances++;

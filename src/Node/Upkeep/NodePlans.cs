@@ -44,20 +44,11 @@ internal static class NodePlans
         AttachmentRecord leaving = volume.Attachment is { Nvme: not null } exported ? exported : from;
         NodeRecord? named = leaving.Nvme is null ? goal.State.Node(due.Step.Node ?? 0) : null;
         NodeRecord to = named ?? goal.Observed.NextHost(
-            volume, leaving, node => goal.State.Volumes.Count(one => one.Attachment?.Node == node));
-        return NeedDisk(goal, to) ?? goal.Act("move", "moving it to another node", (operations, _) =>
-        {
-            ClusterAccess cluster = operations.Cluster;
-            AttachmentRecord? now = volume.Attachment is { IsTemporary: false } used ? used : null;
-            if (now is not null && goal.State.Node(now.Node) is { IsMember: true })
-            {
-                return cluster.MoveAsync(volume.Name, now, to, CancellationToken.None);
-            }
-
-            PeerAttachRequest request = cluster.PeerRequestFor(volume.Name, from, to);
-            return cluster.AttachAsync(
-                to, request with { TakesOver = now is not null }, CancellationToken.None);
-        });
+            volume, leaving, node => goal.State.Volumes.Count(one => one.Attachment?.Node == node),
+            goal.Memory.FailedHosts);
+        return NeedDisk(goal, to) ?? goal.ActOn(
+            to, "move", "moving it to another node",
+            (operations, _) => MoveAsync(operations.Cluster, goal, from, to));
     }
 
     /// <summary>
@@ -84,6 +75,29 @@ internal static class NodePlans
             state.Node(host.Node)?.Name == job.Subject) is { } late
             ? new($"node {job.Subject} has got volume {late.Name} since; repeat the command", ExitCode.Busy)
             : null;
+
+    /// <summary>
+    /// Repeats the check of 'node maintain' after the job's last step: the moves have changed who needs whom,
+    /// and replicas may have failed meanwhile. Null if nothing would stop without the node.
+    /// </summary>
+    public static Decision? ConfirmStop(PlanRound round, DueStep due)
+    {
+        if (due.Job is not { ChecksStop: true, Steps.Count: 1, ExitCode: 0 } job ||
+            round.Observed.State.Nodes.FirstOrDefault(one => one.IsMember && one.Name == job.Subject)
+                is not { } node ||
+            round.Observed.StopsWithout(node) is not [_, ..] stops)
+        {
+            return null;
+        }
+
+        // A volume that has just moved needs a moment until its replicas are in sync.
+        string why = $"without node {node.Name}, {string.Join("; ", stops.Select(one => one.Obstacle.Text))}";
+        return due.Memory.UnchangedMs("unsafe", true, round.NowMs) < Goal.ShortLimitMs
+            ? new Progress($"waiting, because {why}")
+            : new End(
+                $"do not stop the node: {why}. Repeat the command when that is mended, or end the " +
+                $"maintenance: qublk node maintain {node.Name} --end", ExitCode.Busy);
+    }
 
     public static Decision Remove(ClusterState state, DueStep due)
     {
@@ -114,6 +128,29 @@ internal static class NodePlans
 
             return null;
         });
+    }
+
+    private static async Task<CommandException?> MoveAsync(
+        ClusterAccess cluster, Goal goal, AttachmentRecord from, NodeRecord to)
+    {
+        VolumeRecord volume = goal.Volume;
+        AttachmentRecord? now = volume.Attachment is { IsTemporary: false } used ? used : null;
+        if (now is not null && goal.State.Node(now.Node) is { IsMember: true })
+        {
+            return await cluster.TryMoveAsync(volume.Name, now, to, CancellationToken.None);
+        }
+
+        try
+        {
+            PeerAttachRequest request = cluster.PeerRequestFor(volume.Name, from, to);
+            await cluster.AttachAsync(
+                to, request with { TakesOver = now is not null }, CancellationToken.None);
+            return null;
+        }
+        catch (CommandException failure)
+        {
+            return failure;
+        }
     }
 
     private static Wait? NeedDisk(Goal goal, NodeRecord host)

@@ -46,17 +46,28 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
     public bool HasGoals => _goals.Count > 0;
 
     /// <summary>What the reports must cover; null for all volumes.</summary>
-    public ReportScope? Scope => _chores.Memories.Count == 1 ? new(_chores.Memories.Keys.First()) : null;
+    public ReportScope? Scope => _chores.Memories.Count == 1 && !_steps.Exists(one => one.Job.ChecksStop)
+        ? new(_chores.Memories.Keys.First()) : null;
 
     public bool Pursues(GoalMemory goal) => _goals.Contains(goal);
 
     /// <param name="result">The action's answer, or the exception of its failure.</param>
     public static void Complete(PlannedAction action, object? result, long nowMs)
     {
+        var ofHost = result as HostFailure;
+        if (ofHost is not null)
+        {
+            action.Memory.NoteFailedHost(ofHost.Node);
+            result = ofHost.Failure;
+        }
+
         ActionResult? last = action.Memory.Results.GetValueOrDefault(action.Act.Name);
         bool isRetry = last is { Failure: not null } && action.AtMs - last.AtMs <= Goal.GoneMs;
         action.Memory.Results[action.Act.Name] =
-            new(result, result as CommandException, nowMs, isRetry ? last!.FailingSinceMs : action.AtMs);
+            new(result, result as CommandException, nowMs, isRetry ? last!.FailingSinceMs : action.AtMs)
+            {
+                IsDueToHost = ofHost is not null,
+            };
         action.Memory.IsActing = false;
     }
 
@@ -248,10 +259,16 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
         }
 
         // Whoever waits for the job should find its learner and its temporary attachment gone.
-        if (memory is { Outcome: { } end, IsActing: false } && (chores is not { IsActing: true } ||
+        Decision? last = null;
+        if (memory is { Outcome: { } outcome, IsActing: false } && (chores is not { IsActing: true } ||
             memory.UnchangedMs("ended", true, round.NowMs) > Goal.ShortLimitMs))
         {
-            end = end.IsReached ? NodePlans.LateArrival(state, job) ?? end : end;
+            last = !outcome.IsReached ? outcome : NodePlans.LateArrival(state, job) ??
+                Guarded(() => NodePlans.ConfirmStop(round, first), plan) ?? outcome;
+        }
+
+        if (last is End end)
+        {
             ActionResult? undo = chores?.Results.GetValueOrDefault(CopyGate.DroppingLearner);
             string orphan = memory.Learner is not null && undo?.Value is string remark ? remark : "";
             string text = end.IsReached ? end.Text : About(first, end.Text + orphan);
@@ -267,7 +284,8 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
         double?[] parts =
             [.. steps.Select(one => one.Memory.Outcome is { IsReached: true } ? 1 : one.Memory.Last?.Part)];
         plan.Progress.Add(new JobProgressReport(
-            job.Id, shown is null ? "finishing" : About(shown, shown.Memory.Last!.Text),
+            job.Id,
+            shown is null ? (last as Progress)?.Text ?? "finishing" : About(shown, shown.Memory.Last!.Text),
             parts.Any(part => part is not null) ? parts.Sum() : null));
     }
 }

@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Wire;
 
@@ -254,7 +255,13 @@ internal sealed partial class NodeVolumes(VolumeServices host)
         return [.. all.Zip(reports, static (one, report) => new HeldVolume(
             one.Name, one is { IsServed: true, Loss: null },
             [.. report.Places.Where(place => place.Stage == ReplicaStage.InSync)
-                .Select(place => place.Place)]))];
+                .Select(place => place.Place)])
+        {
+            // A writer that serves before the volume does has frontends that failed, or that lack a quorum.
+            IsStuck = !one.IsServed && !report.IsResuming &&
+                report.Stage is PrimaryStage.Claiming or PrimaryStage.Failed or PrimaryStage.Serving
+                ? true : null,
+        })];
     }
 
     /// <summary>Stops serving at shutdown; devices wait for the next daemon.</summary>

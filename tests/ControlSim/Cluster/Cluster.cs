@@ -119,6 +119,16 @@ internal sealed class Cluster
 
     public bool IsLedBy(Daemon daemon) => daemon == Leader && daemon.Host.IsUp && HasMajority;
 
+    public void Resign(Daemon daemon)
+    {
+        if (daemon == Leader)
+        {
+            Leader = null;
+            daemon.Log.Refresh();
+            Stir();
+        }
+    }
+
     /// <summary>Lets the voters and the writers notice, soon, that something has come or gone.</summary>
     public void Stir()
     {

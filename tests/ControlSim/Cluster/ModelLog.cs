@@ -101,6 +101,12 @@ internal sealed class ModelLog : INodeMetadata
     public Task<ulong> BarrierHereAsync(CancellationToken cancellationToken = default) =>
         _cluster.IsLedBy(_daemon) ? Task.FromResult(State.Revision) : Task.FromException<ulong>(NoLeader());
 
+    public Task ResignAsync()
+    {
+        _cluster.Resign(_daemon);
+        return Task.CompletedTask;
+    }
+
     private static MetadataException NoLeader() => new(MetadataError.Unavailable, "there is no leader");
 
     private static MetadataException Unknown() => new(MetadataError.OutcomeUnknown, "the outcome is unknown");

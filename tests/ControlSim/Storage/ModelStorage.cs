@@ -201,6 +201,7 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
             CertificateExpiresAt = daemon.Time.GetUtcNow().AddDays(90),
             HasDevices = true, DecidesRemovals = true, NvmePaths = daemon.Volumes.NvmePaths,
             Control = daemon.Control.Notes,
+            BrokenLinks = daemon.Control.BrokenLinks,
             Attachments = [.. daemon.Volumes.All.Where(one => only is null || one.Id == only.Volume)
                 .Select(one => one.Report())],
             Replicas = [.. StatusesOf(only)],

@@ -113,6 +113,10 @@ public sealed class DrainPlanTests
         Assert.EndsWith("will be repeated: no space", Plan('a'));
         _jobs[0] = _jobs[0] with { BeganAt = DateTimeOffset.UnixEpoch.AddMinutes(-1) };
         Assert.Equal("Drain", Plan('a'));
+        _jobs[0] = _jobs[0] with { EndedAt = DateTimeOffset.UnixEpoch.AddSeconds(-59) };
+        Assert.EndsWith("will be repeated: no space", Plan('a'));
+        _jobs[0] = _jobs[0] with { EndedAt = DateTimeOffset.UnixEpoch.AddSeconds(-60) };
+        Assert.Equal("Drain", Plan('a'));
 
         _volume = VolumeOn("c", quorum: 1);
         _jobs[0] = _jobs[0] with { Stage = JobStage.Running };
@@ -230,6 +234,28 @@ public sealed class DrainPlanTests
             },
         };
         Assert.EndsWith("add a node", Plan('a'));
+    }
+
+    [Fact]
+    public void ABrokenLinkBetweenTheOthersHoldsADrain()
+    {
+        const string Link = "because the link between nodes b and c is broken";
+        _members['b'] = _members['b'] with { View = _members['b'].View with { Unreached = ["c"] } };
+        _members['c'] = _members['c'] with { View = _members['c'].View with { Unreached = ["b"] } };
+        Cordon('a');
+        Assert.Equal($"the metadata would lose its majority, {Link}", Plan('a'));
+
+        // Only node d could attach the volume.
+        _members['d'] = _members['d'] with { IsDeleted = true };
+        Assert.Equal($"volume v would lose its quorum, {Link}", Plan('a'));
+    }
+
+    [Fact]
+    public void AVoterWithoutALogHoldsTheDrainOfAnother()
+    {
+        _members['b'] = _members['b'] with { View = _members['b'].View with { LogProblem = "no space" } };
+        Cordon('a');
+        Assert.Equal("the metadata would lose its majority, because node b has no running log", Plan('a'));
     }
 
     [Fact]

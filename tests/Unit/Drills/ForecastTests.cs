@@ -41,6 +41,13 @@ public sealed class ForecastTests
         Assert.Null(Forecast(Live(2), Live(3)).Leader);
 
     [Fact]
+    public void NothingIsDecidedIfAnotherVoterHasNoLog()
+    {
+        LiveNode failed = Live(1) with { Beat = Live(1).Beat with { LogFault = LogFault.Missing("log") } };
+        Assert.Null(Forecast(failed, Live(2), Live(3)).Leader);
+    }
+
+    [Fact]
     public void ARecentFailoverDelaysTheNext()
     {
         _cluster.Done(new AttachVolume("v", 3, 31, _cluster.State.Volume("v")!.Epoch, 0)

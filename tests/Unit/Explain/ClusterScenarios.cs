@@ -19,6 +19,9 @@ internal static class ClusterScenarios
         })),
         new("node-unseen-from-here", "healthy",
             Healthy.Node("gamma", node => node with { IsReachable = false, Problem = "no route" })),
+        new("link-broken", "healthy", Healthy
+            .Node("beta", node => node with { Unreached = ["gamma"] })
+            .Node("gamma", node => node with { Unreached = ["beta"] })),
         new("node-duplicated", "healthy", Healthy.Node("alpha", node => node with
         {
             Duplicate = "two daemons had the identity of node alpha: one has stopped, and one goes on",

@@ -112,6 +112,9 @@ internal static partial class ExplanationRules
             // A script that runs the commands of findings must never get this one.
             Assert.NotEqual(command, finding.Command, StringComparer.Ordinal);
             Assert.Equal("critical", finding.Severity);
+            Assert.DoesNotContain(facts.Nodes, node => node is { IsReachable: false, Unreached: not null } &&
+                command.Split(" --is-off ").Skip(1).Contains(node.Name, StringComparer.Ordinal) &&
+                node.Standing != NodeStanding.Removed);
             Assert.Contains("can lose acknowledged writes", finding.Text, StringComparison.Ordinal);
             Assert.All(command.Split(" --is-off ").Skip(1), off => Assert.True(
                 !facts.Nodes.Any(node => node.Name == off && node.IsReachable) ||

@@ -120,6 +120,7 @@ internal sealed class RandomFacts(int[] choices)
         CertificateProblem = Among(null, null, "nobody\nanswers"),
         LogProblem = Among(null, null, null, "it is\ndamaged"),
         Duplicate = Among(null, null, "two\ndaemons"),
+        Unreached = Among<string[]?>(null, null, null, null, ["alpha"]),
         DiskProblem = Among(null, null, "no\ninode"),
         Orphans = Among<string[]>([], [], ["a.img"], ["a.img", "b\n.img"]),
     };

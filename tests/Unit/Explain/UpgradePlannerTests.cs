@@ -92,6 +92,27 @@ public sealed class UpgradePlannerTests
     }
 
     [Fact]
+    public void ABrokenLinkBetweenTheOthersIsAnObstacle()
+    {
+        FactsBuilder cut = Healthy.Node("beta", node => node with { Unreached = ["gamma"] })
+            .Node("gamma", node => node with { Unreached = ["beta"] });
+        Assert.Equal("majority quorum", CodesOf(cut, "alpha"));
+        Assert.All(PlanOf(cut).Restarts[2].Obstacles, one => Assert.EndsWith(
+            "the link between nodes beta and gamma is broken", one.Text, StringComparison.Ordinal));
+        Assert.Equal("", CodesOf(cut, "beta"));
+
+        // A fourth node reaches both replicas, but has no vote.
+        Assert.Equal("majority", CodesOf(cut.Joined("delta", 4), "alpha"));
+    }
+
+    [Fact]
+    public void AVoterWithoutALogIsNoPartOfTheMajority()
+    {
+        FactsBuilder failed = Healthy.Node("gamma", node => node with { LogProblem = "no space" });
+        Assert.Equal(("majority", ""), (CodesOf(failed, "beta"), CodesOf(failed, "gamma")));
+    }
+
+    [Fact]
     public void APairThatMayDegradeDoesWithoutOneReplicaAtATime()
     {
         FactsBuilder pair = Of(2, writeQuorum: 2).Joined("gamma", 3).Record(record => record with

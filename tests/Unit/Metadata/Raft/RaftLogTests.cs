@@ -59,6 +59,30 @@ public sealed class RaftLogTests
     }
 
     [Fact]
+    public async Task ALeaderThatResignsVotesForAnotherAndMayLeadAgainLater()
+    {
+        await using RaftTestCluster cluster = await RaftTestCluster.ThreeAsync();
+        await cluster.ProposeAsync("a");
+        _ = await cluster.SettledAsync();
+        await cluster.Running.First(member => !member.Log.IsLeader).StopAsync();
+
+        // Neither of the two is elected without the other's vote.
+        Member first = await cluster.LeaderAsync();
+        Member second = cluster.Running.Single(member => member != first);
+        foreach (Member next in (Member[])[second, first])
+        {
+            while (await cluster.LeaderAsync() is var leader && leader != next)
+            {
+                await leader.Log.ResignAsync();
+            }
+
+            await cluster.ProposeAsync("b");
+        }
+
+        Assert.Equal(["a", "b", "b"], await cluster.SettledAsync());
+    }
+
+    [Fact]
     public async Task AReaderBehindABarrierSeesWhatWasAcknowledged()
     {
         await using RaftTestCluster cluster = await RaftTestCluster.ThreeAsync();

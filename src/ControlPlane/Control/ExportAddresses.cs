@@ -1,0 +1,32 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Metadata;
+
+namespace Ublk.ControlPlane.Control;
+
+/// <summary>The ports and socket paths that attached volumes have taken on each node.</summary>
+internal sealed class ExportAddresses(IReadOnlyList<VolumeRecord> volumes)
+{
+    private readonly ILookup<uint, (string Volume, string Address)> _taken = (
+        from volume in volumes
+        from attachment in new[] { volume.Attachment, volume.Sharing?.Standby }.OfType<AttachmentRecord>()
+        from address in Named(attachment.NbdAddress, attachment.VhostUser)
+        select (attachment.Node, Use: (volume.Name, address))).ToLookup(one => one.Node, one => one.Use);
+
+    /// <summary>Whether a volume that moves would find its addresses free on a node.</summary>
+    /// <param name="from">The node that it leaves; null if that was removed.</param>
+    public bool AreFree(string volume, AttachmentRecord attachment, NodeRecord? from, NodeRecord to) =>
+        !Named(HostChoice.NbdOn(attachment.NbdAddress, from, to), attachment.VhostUser).Any(
+            wanted => _taken[to.Id].Any(use => use.Volume != volume && Collide(use.Address, wanted)));
+
+    // A default socket has the name of its volume.
+    private static IEnumerable<string> Named(string? nbd, string? vhostUser) =>
+        new[] { nbd, vhostUser }.OfType<string>().Where(address => address.Length > 0);
+
+    private static bool Collide(string one, string other) => one == other ||
+        (HostPort.TryParse(one, out _) && HostPort.TryParse(other, out _) && PortOf(one) == PortOf(other) &&
+            (IsWildcard(one) || IsWildcard(other)));
+
+    private static string PortOf(string address) => address[address.LastIndexOf(':')..];
+
+    private static bool IsWildcard(string address) => HostPort.HostOf(address) is "0.0.0.0" or "[::]";
+}

@@ -1,0 +1,44 @@
+using Ublk.ControlPlane.Metadata;
+
+namespace Ublk.ControlPlane.Control;
+
+/// <summary>
+/// Decides when the metadata leader resigns. It asks the nodes directly for failovers and jobs, so a node
+/// behind a broken link is neither lost nor of any use to it. Has no clock.
+/// </summary>
+internal sealed class LeadHandover(uint self, NodeWatch nodes, LinkWatch links)
+{
+    // An election may choose a voter that is no better, so the pause doubles from 10 s to 21 minutes.
+    private const long ShortestPauseMs = 10_000;
+    private const int MostDoublings = 7;
+
+    // After an hour without a resignation, the pause is the shortest again.
+    private const long QuietMs = 3_600_000;
+
+    private (int Count, long AtMs) _last;
+
+    /// <summary>Why this node, which leads, resigns now; null if it does not.</summary>
+    public string? Decide(ControlMoment moment)
+    {
+        long nowMs = moment.NowMs;
+        int count = nowMs - _last.AtMs < QuietMs ? _last.Count : 0;
+        if (links.LastingOf(self).ToArray() is not [var first, ..] broken ||
+            (count > 0 && nowMs - _last.AtMs < ShortestPauseMs << Math.Min(count - 1, MostDoublings)))
+        {
+            return null;
+        }
+
+        // A voter below the cluster's level is kept out of the log.
+        bool IsBetter(NodeRecord node) => node.Id != self && moment.Voters.Contains(node.Id) &&
+            nodes.BeatOf(node.Id) is { LogFault: null } beat && beat.Level >= moment.State.Level &&
+            links.MissedBy(node.Id, nowMs) < broken.Length;
+        if (moment.State.Nodes.FirstOrDefault(IsBetter) is not { } better)
+        {
+            return null;
+        }
+
+        _last = (count + 1, nowMs);
+        return $"node {moment.State.Node(self)?.Name} gives up the lead of the metadata, because " +
+            $"{first.TitleIn(moment.State)} is broken, and node {better.Name} reaches more nodes";
+    }
+}

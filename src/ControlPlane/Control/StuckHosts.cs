@@ -1,0 +1,66 @@
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+
+namespace Ublk.ControlPlane.Control;
+
+/// <summary>
+/// Finds the hosts that have got a volume by a failover and cannot serve it, for example because another
+/// program has its port, or a link to a replica is broken. Has no clock.
+/// </summary>
+internal sealed class StuckHosts(NodeWatch watch, ControlOptions options)
+{
+    private readonly Dictionary<uint, HashSet<string>> _reported = [];
+
+    // Both by the volume's ID.
+    private readonly Dictionary<string, (uint Node, long SinceMs)> _stuck = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, HashSet<uint>> _failed = new(StringComparer.Ordinal);
+
+    /// <summary>Records a heartbeat.</summary>
+    public void Hear(Heartbeat beat) => _reported[beat.Node] = beat.Volumes
+        .Where(one => one.IsStuck == true).Select(one => one.Volume).ToHashSet(StringComparer.Ordinal);
+
+    /// <summary>Forgets the volumes, when this node does not lead.</summary>
+    public void Clear()
+    {
+        _stuck.Clear();
+        _failed.Clear();
+    }
+
+    /// <summary>The hosts that have failed since a volume was last served.</summary>
+    public IReadOnlyCollection<uint> FailedFor(VolumeRecord volume) =>
+        _failed.GetValueOrDefault(volume.Id) ?? [];
+
+    /// <summary>Follows a volume. True if its host has had its time, and another is to be tried.</summary>
+    public bool HasFailed(VolumeRecord volume, long nowMs)
+    {
+        if (volume.Attachment is not { Reason: not null, Node: var host } ||
+            (_failed.ContainsKey(volume.Id) && watch.BeatOf(host)?.Of(volume) is { IsServed: true }))
+        {
+            _ = _failed.Remove(volume.Id);
+            _ = _stuck.Remove(volume.Id);
+            return false;
+        }
+
+        // An NVMe host and a migration choose the node themselves. Without replicas, no node would do better.
+        if (volume is not { Failover: FailoverPolicy.Auto, Sharing: null, Attachment.Nvme: null } ||
+            _reported.GetValueOrDefault(host)?.Contains(volume.Name) != true || !watch.IsThere(host, nowMs) ||
+            WriterNeeds.ShortageOf(volume, replica => watch.IsThere(replica.Node, nowMs)) is not null)
+        {
+            _ = _stuck.Remove(volume.Id);
+            return false;
+        }
+
+        if (_stuck.GetValueOrDefault(volume.Id).Node != host)
+        {
+            _stuck[volume.Id] = (host, nowMs);
+        }
+
+        if (nowMs - _stuck[volume.Id].SinceMs < options.StuckHostMs)
+        {
+            return false;
+        }
+
+        _failed[volume.Id] = [.. FailedFor(volume), host];
+        return true;
+    }
+}
