@@ -19,9 +19,11 @@ public sealed partial class StoredReleaseTests
     private static readonly string[] s_changing =
     [
         "configuration", "isChanging", "health", "nextLoss", "outlook", "attachment", "scrubDueAt",
-        "lastBackup", "lastRun", "ageSeconds", "isBehind", "isReceiving", "count", "newestAt", "fit",
-        "isOverdue",
+        "lastBackup", "lastRun", "ageSeconds", "isBehind", "isReceiving",
     ];
+
+    private static readonly string[] s_changingOfScheduledSnapshots =
+        ["count", "newestAt", "fit", "isOverdue"];
 
     private static async Task UsePoliciesAndStandbyAsync(
         TestCluster cluster, string kept, IReadOnlyDictionary<string, StoredContent> content)
@@ -62,8 +64,11 @@ public sealed partial class StoredReleaseTests
         switch (then, now)
         {
             case (JsonObject members, JsonObject):
+                string[] changing =
+                    members.GetPath().EndsWith(".scheduledSnapshots", StringComparison.Ordinal)
+                        ? s_changingOfScheduledSnapshots : s_changing;
                 Assert.All(
-                    members.ExceptBy(s_changing, member => member.Key, StringComparer.Ordinal),
+                    members.ExceptBy(changing, member => member.Key, StringComparer.Ordinal),
                     member => AssertKept(member.Value, now[member.Key]));
                 break;
             case (JsonArray before, JsonArray after) when before.Count == after.Count:

@@ -107,7 +107,7 @@ public sealed class DiskFileTests
         await alpha.DoAsync("snapshot", "create", "db", "--name", "old");
         string loop = await host.LoopAsync("NAME");
         await Qublk.ToolAsync("losetup", "--direct-io=off", loop);
-        await UntilPrintedAsync(alpha, "doctor", $"-> qublk disk add {host.Image}");
+        await alpha.UntilPrintedAsync("doctor", $"-> qublk disk add {host.Image}");
         (await host.RunAsync([.. Qublk.Command, "disk", "add", host.Image])).Done();
         Assert.Equal("1", await host.LoopAsync("DIO"));
 
@@ -118,9 +118,9 @@ public sealed class DiskFileTests
             File.Delete(host.Image);
             JsonElement finding = await alpha.FindingAsync("db", "node-disk-unwritable");
             Assert.Equal("critical", finding.GetProperty("severity").GetString());
-            await UntilPrintedAsync(alpha, "volume list", "degraded");
-            await UntilPrintedAsync(alpha, "disk list", "pool deleted");
-            await UntilPrintedAsync(alpha, "doctor", "pool.img was deleted");
+            await alpha.UntilPrintedAsync("volume list", "degraded");
+            await alpha.UntilPrintedAsync("disk list", "pool deleted");
+            await alpha.UntilPrintedAsync("doctor", "pool.img was deleted");
             await alpha.DoAsync("disk", "add", host.Disk.Mount, "--class", "file");
             await alpha.TypeAdviceAsync(finding.GetProperty("command").GetString()!, "disk drain");
         }
@@ -217,16 +217,6 @@ public sealed class DiskFileTests
             TestContext.Current.TestOutputHelper!.WriteLine($"The round wrote {written >> 10} KiB.");
             Assert.InRange(written, 1 << 20, 10 << 20);
         });
-
-    // A report that is late shows the disk as it was before.
-    private static Task UntilPrintedAsync(TestNode node, string command, string words)
-    {
-        string output = "";
-        return Wait.UntilAsync(
-            async () => (output = (await node.AskAsync(command.Split(' '))).Output)
-                .Contains(words, StringComparison.Ordinal),
-            () => $"'{command}' does not print '{words}', but: {output}");
-    }
 
     // The host is released before a failure disposes of its node.
     private static async Task OnExt4Async(Func<Host, Task> test, int mebibytes = 3072)

@@ -1,5 +1,4 @@
 using Ublk.ControlPlane.Contracts;
-using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Ublk.Uring.Native;
 using Xunit;
@@ -36,9 +35,7 @@ public sealed class OwnFilesTests
                     Directory.GetFiles(Path.Combine(alpha.Run, "live")).Single(), FileAccess.ReadWrite);
                 Assert.Equal(8, page.WriteAt(new byte[8], MountingInLivePage));
                 await alpha.StartAsync();
-                await Wait.UntilAsync(
-                    async () => (await alpha.DoAsync("status")).Output.Contains("is its disk mounted?"),
-                    () => "the daemon has not checked the disk");
+                await alpha.UntilPrintedAsync("status", "is its disk mounted?");
                 await alpha.KillAsync();
             }
 

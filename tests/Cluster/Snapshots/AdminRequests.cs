@@ -24,6 +24,18 @@ internal static class AdminRequests
         await TestCluster.UntilInSyncAsync(node, volume.Name);
     }
 
+    /// <summary>Waits for the end of a job, which must succeed.</summary>
+    public static async Task FinishAsync(this AdminClient client, JobView job)
+    {
+        using var late = new CancellationTokenSource(Wait.Limit);
+        while (job.Stage == JobStage.Running)
+        {
+            job = await client.CallAsync(ClusterApi.Job.For(job.Id).Since(job.Version), late.Token);
+        }
+
+        Assert.True(job.Stage == JobStage.Done, $"{job.Title}: {job.Step}");
+    }
+
     public static SnapshotRequest Of(string volume, string? name = null) =>
         new() { Volumes = volume.Split(','), Name = name };
 
@@ -97,6 +109,16 @@ internal static class AdminRequests
     public static Task UntilLoggedAsync(this TestNode node, string words) => Wait.UntilAsync(
         () => Task.FromResult(node.ReadLog().Contains(words, StringComparison.Ordinal)),
         () => $"{node.Name} does not log '{words}'");
+
+    /// <summary>Repeats a command until it prints some words: a late report shows an earlier state.</summary>
+    public static Task UntilPrintedAsync(this TestNode node, string command, string words)
+    {
+        string output = "";
+        return Wait.UntilAsync(
+            async () => (output = (await node.AskAsync(command.Split(' '))).Output)
+                .Contains(words, StringComparison.Ordinal),
+            () => $"'{command}' does not print '{words}', but: {output}");
+    }
 
     public static async Task IsRefusedAsync(this Task request, ExitCode code, params string[] words)
     {
