@@ -92,7 +92,7 @@ public sealed class PlannerBudgetTests
         return plan;
     }
 
-    private static NodeReport ReportOf(ClusterState state, uint node) => new()
+    internal static NodeReport ReportOf(ClusterState state, uint node) => new()
     {
         Node = node, Version = "", Level = ClusterRules.Level, FreeBytes = 1L << 40, TotalBytes = 1L << 40,
         CertificateExpiresAt = default, Orphans = [], Attachments = [],
