@@ -76,33 +76,6 @@ internal sealed class RaftDirectory : IDisposable
         }
     }
 
-    /// <summary>Deletes all of a voter's state, so that it can be added as a new voter.</summary>
-    /// <param name="path">The directory; it need not exist.</param>
-    /// <exception cref="RaftException">It is in use.</exception>
-    public static void Wipe(string path)
-    {
-        if (!Directory.Exists(path))
-        {
-            return;
-        }
-
-        using RaftDirectory directory = Hold(path);
-        if (Directory.Exists(directory.LogPath))
-        {
-            Directory.Delete(directory.LogPath, recursive: true);
-        }
-
-        // Delete the identity last, so that an interrupted wipe looks incomplete, never new.
-        string[] files = [directory.SnapshotPath, directory.VotersPath, directory.IdentityPath];
-        foreach (string file in files)
-        {
-            File.Delete(file + ".new");
-            File.Delete(file);
-        }
-
-        DurableFile.SyncDirectory(directory.Root);
-    }
-
     /// <summary>
     /// The voters of the newest configuration known to be committed; empty if there is none.
     /// </summary>

@@ -1,17 +1,11 @@
 using System.Net;
 using System.Runtime;
-using System.Threading.Channels;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Threading;
 using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Raft;
-
-/// <summary>The leader, as this voter sees it.</summary>
-/// <param name="Leader">Null while no leader is known.</param>
-/// <param name="IsSelf">Whether it is this voter.</param>
-internal readonly record struct RaftLeadership(EndPoint? Leader, bool IsSelf);
 
 /// <summary>
 /// This process's voter in the replicated metadata log. Commands are proposed on the leader, made durable on
@@ -35,9 +29,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
     private readonly TaskCompletionSource<RaftException> _faulted =
         new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _ending = new();
-    private readonly Channel<RaftLeadership> _leaderships = Channel.CreateUnbounded<RaftLeadership>();
     private Task _watching = Task.CompletedTask;
-    private Task _telling = Task.CompletedTask;
     private volatile RaftException? _fault;
     private volatile Followed? _followed;
     private long _ownTerm;
@@ -114,7 +106,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
             }
 
             var voters = VoterStore.Open(directory.VotersPath, options.KnownVoters);
-            long interval = options.ShortSnapshotInterval ?? options.SnapshotInterval;
+            long interval = options.ShortSnapshotInterval ?? RaftLogOptions.LeastSnapshotInterval;
             var snapshots = new SnapshotMachine(directory.SnapshotPath, machine, interval, voters);
             snapshots.Restore();
             log = new RaftLog(options, directory, voters, snapshots);
@@ -127,8 +119,6 @@ internal sealed partial class RaftLog : IAsyncDisposable
 
             await log._raft.StartAsync(cancellationToken);
             log._watching = log.WatchAsync();
-            log._telling =
-                Background.WatchAsync("report of leaders", log.TellAsync(), CancellationToken.None);
             return log;
         }
         catch (Exception failure)
@@ -138,14 +128,6 @@ internal sealed partial class RaftLog : IAsyncDisposable
             throw;
         }
     }
-
-    /// <summary>
-    /// Deletes all of a voter's state. Needed for a removed voter, which Raft does not notify and which would
-    /// keep requesting votes; and before a node is added as a new voter.
-    /// </summary>
-    /// <param name="directory">Its directory, not in use.</param>
-    /// <exception cref="RaftException">It is in use.</exception>
-    public static void Wipe(string directory) => RaftDirectory.Wipe(Path.GetFullPath(directory));
 
     /// <summary>Stops taking part; what was proposed and not answered has an unknown outcome.</summary>
     public async ValueTask DisposeAsync()
@@ -172,8 +154,6 @@ internal sealed partial class RaftLog : IAsyncDisposable
             await log._transport.DisposeAsync();
             await log._raft.DisposeAsync();
             await log._wal.DisposeAsync();
-            _ = log._leaderships.Writer.TryComplete();
-            await log._telling;
             log._ending.Dispose();
             log._voters.Dispose();
         }
@@ -182,14 +162,9 @@ internal sealed partial class RaftLog : IAsyncDisposable
     // Runs under the library's lock for term changes, so the term is the new leader's.
     private void OnLeaderChanged(RaftCluster<RaftClusterMember> cluster, RaftClusterMember? leader)
     {
-        bool isSelf = leader is { IsRemote: false };
-        if (isSelf)
+        if (leader is { IsRemote: false })
         {
             Volatile.Write(ref _ownTerm, ((IPersistentState)_wal).Term);
-        }
-
-        if (isSelf)
-        {
             _followed = null;
         }
         else if (leader is not null)
@@ -200,8 +175,6 @@ internal sealed partial class RaftLog : IAsyncDisposable
         {
             _followed = last with { LostAt = _options.Time.GetTimestamp() };
         }
-
-        _ = _leaderships.Writer.TryWrite(new RaftLeadership(leader?.EndPoint, isSelf));
     }
 
     // A follower sends its leader nothing but requests for votes, when it has been silent for too long.
@@ -209,14 +182,6 @@ internal sealed partial class RaftLog : IAsyncDisposable
         _followed is { } followed && followed.Leader.Equals(voter) &&
         (followed.LostAt is not { } lost || _options.Time.GetElapsedTime(lost) < RaftLogOptions.DoubtPeriod)
             ? RaftLogOptions.SilentLeaderTimeout : _options.RequestTimeout;
-
-    private async Task TellAsync()
-    {
-        await foreach (RaftLeadership leadership in _leaderships.Reader.ReadAllAsync())
-        {
-            _options.LeadershipChanged?.Invoke(leadership);
-        }
-    }
 
     // Polls, because the library reports neither a failed log nor a permanently stopped state machine.
     private async Task WatchAsync()

@@ -15,7 +15,7 @@ internal sealed record RaftLogOptions
     public const int MaxStateBytes = 64 << 20;
 
     /// <summary>
-    /// Minimum entries between snapshots, 10,000: installing one is the library's weakest point, so it is
+    /// Entries between two snapshots, 10,000: installing one is the library's weakest point, so it is
     /// kept rare.
     /// </summary>
     public const long LeastSnapshotInterval = 10_000;
@@ -106,16 +106,7 @@ internal sealed record RaftLogOptions
     /// </summary>
     public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromMilliseconds(600);
 
-    /// <summary>Entries between two snapshots, at least <see cref="LeastSnapshotInterval"/>.</summary>
-    public long SnapshotInterval { get; init; } = LeastSnapshotInterval;
-
-    /// <summary>
-    /// Called for every leader change since the start, in order, on one thread at a time. May block; must not
-    /// throw. A new leader accepts proposals once its first entry is committed; earlier ones wait.
-    /// </summary>
-    public Action<RaftLeadership>? LeadershipChanged { get; init; }
-
-    /// <summary>For tests only: a shorter <see cref="SnapshotInterval"/>.</summary>
+    /// <summary>For tests only: a shorter <see cref="LeastSnapshotInterval"/>.</summary>
     internal long? ShortSnapshotInterval { get; init; }
 
     /// <summary>Clock of the waits that are not the library's.</summary>
@@ -138,12 +129,6 @@ internal sealed record RaftLogOptions
             throw new ArgumentException(
                 "the connect timeout is not above 0, or the request timeout not below that of elections",
                 nameof(options));
-        }
-
-        if (options.SnapshotInterval < LeastSnapshotInterval)
-        {
-            throw new ArgumentException(
-                $"a snapshot per {options.SnapshotInterval} entries is too often", nameof(options));
         }
 
         return options with

@@ -82,8 +82,7 @@ public sealed class RaftDirectoryTests
             () => RaftLog.StartAsync(options, new ListMachine()));
         Assert.Equal(RaftError.Directory, refused.Error);
         Assert.Contains($"{member.EndPoint}", refused.Message, StringComparison.Ordinal);
-        RaftLog.Wipe(member.Directory);
-        RaftLog.Wipe(member.Directory);
+        member.Wipe();
         await using RaftLog log = await RaftLog.StartAsync(options, new ListMachine());
         Assert.Empty(log.Voters);
     }

@@ -198,20 +198,6 @@ public sealed class RaftLogTests
     }
 
     [Fact]
-    public async Task LeadershipIsTold()
-    {
-        await using RaftTestCluster cluster = await RaftTestCluster.ThreeAsync();
-        Member leader = await cluster.LeaderAsync();
-        await leader.StopAsync();
-        Member next = await cluster.LeaderAsync();
-        await Wait.UntilAsync(
-            () => cluster.Running.All(member => member.Told.Contains(
-                new RaftLeadership(next.EndPoint, IsSelf: member == next))),
-            "the new leader is not told");
-        Assert.NotSame(leader, next);
-    }
-
-    [Fact]
     public async Task WithoutAMajorityNothingIsAcknowledged()
     {
         await using RaftTestCluster cluster = await RaftTestCluster.ThreeAsync();

@@ -78,7 +78,7 @@ public sealed class RaftMembershipTests
         Assert.Equal(["a", "b", "c"], await cluster.SettledAsync());
 
         // The lost one comes back empty, in the place of the one that was stopped.
-        RaftLog.Wipe(lost.Directory);
+        lost.Wipe();
         await cluster.StartAsync(lost);
         Member gone = cluster.Members.First(member => !member.IsRunning);
         await cluster.ChangeAsync(at => at.Log.ReplaceVoterAsync(gone.EndPoint, lost.EndPoint));
@@ -94,7 +94,7 @@ public sealed class RaftMembershipTests
         Member leader = await cluster.LeaderAsync();
         Member lost = cluster.Running.First(member => member != leader);
         await lost.StopAsync();
-        RaftLog.Wipe(lost.Directory);
+        lost.Wipe();
         await cluster.ChangeAsync(at => at.Log.ReplaceVoterAsync(
             lost.EndPoint, lost.EndPoint,
             async () =>
@@ -124,7 +124,7 @@ public sealed class RaftMembershipTests
         await cluster.ProposeAsync("a");
 
         await second.StopAsync();
-        RaftLog.Wipe(second.Directory);
+        second.Wipe();
         await cluster.StartAsync(second);
         await ExpectRefusalAsync(() => first.Log.GrowToThreeAsync(second.EndPoint, third.EndPoint));
         await cluster.StartAsync(third);

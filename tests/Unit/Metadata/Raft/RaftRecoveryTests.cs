@@ -44,7 +44,7 @@ public sealed class RaftRecoveryTests
 
         foreach (Member member in lost)
         {
-            RaftLog.Wipe(member.Directory);
+            member.Wipe();
             await cluster.StartAsync(member);
         }
 

@@ -1,4 +1,5 @@
 using Ublk.ControlPlane.Raft;
+using Ublk.Testing;
 using Xunit;
 using Member = Ublk.Tests.Unit.Metadata.Raft.RaftTestCluster.Member;
 
@@ -58,6 +59,27 @@ public sealed class RaftSnapshotTests
         Assert.True(late.Machine.Loads > 0, "it was told every entry");
     }
 
+    // A compaction up to the last entry of a page deletes that page, which tells a start where the log ends.
+    [Fact]
+    public async Task AVoterRestartsAtEveryEntryAroundASnapshotAtTheEndOfAPage()
+    {
+        const int LastOfPage = 63, Restarts = 16;
+        await using RaftTestCluster cluster = await RaftTestCluster.OneAsync(snapshotInterval: LastOfPage);
+        Member member = cluster.Members[0];
+        await WriteAsync(cluster, Interval);
+        for (int i = 0; i < Restarts; i++)
+        {
+            await cluster.ProposeAsync($"{i}");
+            await member.StopAsync();
+            await cluster.StartAsync(member).WaitAsync(Wait.Limit);
+        }
+
+        await cluster.ProposeAsync("last");
+        Assert.Equal(1, member.Machine.Loads);
+        Assert.Equal(
+            Interval + Restarts + 1, member.Machine.Commands.Distinct(StringComparer.Ordinal).Count());
+    }
+
     // The weakest place of the library: snapshots while much is written.
     [Fact]
     public async Task ManySnapshotsUnderLoadDoNoHarm()
@@ -78,16 +100,9 @@ public sealed class RaftSnapshotTests
     }
 
     [Fact]
-    public void RareSnapshotsOnly()
+    public void ARequestMustTimeOutBeforeAnElection()
     {
-        var options = new RaftLogOptions
-        {
-            Directory = "nowhere",
-            Self = RaftTestCluster.FreeEndPoint(),
-            SnapshotInterval = 9_999,
-        };
-        Assert.Throws<ArgumentException>(() => RaftLogOptions.Checked(options));
-        options = options with { SnapshotInterval = 10_000 };
+        var options = new RaftLogOptions { Directory = "nowhere", Self = RaftTestCluster.FreeEndPoint() };
         _ = RaftLogOptions.Checked(options);
         options = options with { RequestTimeout = TimeSpan.FromMilliseconds(1500) };
         Assert.Throws<ArgumentException>(() => RaftLogOptions.Checked(options));

@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
@@ -91,7 +90,6 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
         Tls = member.Tls,
         KnownVoters = [.. Running.Where(other => other != member).Select(other => other.EndPoint)],
         ShortSnapshotInterval = snapshotInterval,
-        LeadershipChanged = member.Told.Enqueue,
     };
 
     public async Task<Member> LeaderAsync()
@@ -178,8 +176,6 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
 
         public TlsOptions? Tls => tls;
 
-        public ConcurrentQueue<RaftLeadership> Told { get; } = new();
-
         public ListMachine Machine { get; private set; } = new();
 
         public bool IsRunning => _log is not null;
@@ -191,6 +187,8 @@ internal sealed class RaftTestCluster(TestAuthority? authority = null, long? sna
             Machine = new ListMachine { LoadTime = loadTime };
             _log = await RaftLog.StartAsync(options, Machine);
         }
+
+        public void Wipe() => System.IO.Directory.Delete(directory, recursive: true);
 
         public async Task StopAsync()
         {
