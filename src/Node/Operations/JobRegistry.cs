@@ -16,6 +16,10 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
 
     private readonly Lock _lock = new();
     private readonly Dictionary<ulong, JobView> _shown = [];
+
+    // The metadata drops a job that has outlasted many later ones as soon as another begins. Whoever waits
+    // for it must still learn how it has ended.
+    private volatile JobRecord[] _lastEnded = [];
     private volatile ClusterState _local = new() { Cluster = "local" };
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private Dictionary<ulong, bool> _announced = [];
@@ -137,8 +141,9 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
     /// <summary>A job by its number; null if there is none.</summary>
     public JobRecord? Find(ulong id) => All.FirstOrDefault(job => job.Id == id);
 
-    public JobRecord Required(ulong id) => Find(id) ?? throw new CommandException(
-        ExitCode.NotFound, $"there is no job {id}, or it ended long ago", "see 'qublk job list'");
+    public JobRecord Required(ulong id) =>
+        Find(id) ?? _lastEnded.LastOrDefault(job => job.Id == id) ?? throw new CommandException(
+            ExitCode.NotFound, $"there is no job {id}, or it ended long ago", "see 'qublk job list'");
 
     private bool IsLocal(ulong id) => _local.Jobs.Any(job => job.Id == id && job.IsRunning);
 
@@ -184,6 +189,7 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
 
                 if (!job.IsRunning && _announced.GetValueOrDefault(job.Id, true))
                 {
+                    _lastEnded = [.. _lastEnded.Append(job).TakeLast(ClusterRules.KeptJobs)];
                     events.Add(
                         job.ExitCode == 0 ? "job-done" : "job-failed", job.Subject,
                         $"job {job.Id}: {job.Title}: {job.Result}", isKept);
