@@ -57,10 +57,12 @@ internal sealed class NbdService
     /// <param name="number">Buffer group number, from 1; services of a loop may share one.</param>
     /// <param name="warn">Receives a warning if the export is unprotected; null for standard error.</param>
     /// <param name="tell">Is told when the TLS files change; null for standard error.</param>
+    /// <param name="onFault">Is told why a client's connection has failed, on the thread pool.</param>
     /// <exception cref="CommandException">The address cannot be bound, or a TLS file is unusable.</exception>
     public static async Task<NbdService> BindAsync(
         Loop loop, PayloadPool pool, IReadOnlyList<NbdExport> exports, NbdOffer offer, ushort number,
-        TimeProvider time, Action<string>? warn = null, Action<string>? tell = null)
+        TimeProvider time, Action<string>? warn = null, Action<string>? tell = null,
+        Action<string>? onFault = null)
     {
         static void Note(string text) => Output.Note($"qublk: {text}");
 
@@ -68,6 +70,7 @@ internal sealed class NbdService
         var limits = new NbdServerOptions
         {
             Tls = tls, TlsPolicy = tls is null ? NbdTlsPolicy.None : NbdTlsPolicy.Required,
+            OnFault = onFault is null ? null : why => ThreadPool.QueueUserWorkItem(_ => onFault(why)),
         };
         int connections = limits.MaxConnections + RefusedConnections;
         RingTransport? transport = null;

@@ -83,12 +83,6 @@ public sealed class NbdServer
     /// <summary>Connections refused because there were too many.</summary>
     public long RefusedCount { get; private set; }
 
-    /// <summary>Connections that broke, or were closed after a client error or timeout.</summary>
-    public long FaultCount { get; private set; }
-
-    /// <summary>The reason for the last fault; null if there was none.</summary>
-    public string? LastFault { get; private set; }
-
     /// <summary>What is served.</summary>
     public IReadOnlyList<NbdExport> Exports { get; }
 
@@ -155,10 +149,9 @@ public sealed class NbdServer
     /// <summary>Removes a closed connection.</summary>
     internal Task ForgetAsync(NbdConnection connection) => _loop.InvokeAsync(() =>
     {
-        if (connection.Complaint is { } complaint)
+        if (connection.Complaint is { } complaint && !_isStopping)
         {
-            FaultCount++;
-            LastFault = complaint;
+            Options.OnFault?.Invoke(complaint);
         }
 
         _isReserved = false;

@@ -25,6 +25,11 @@ public sealed record NbdServerOptions
     public INbdTls? Tls { get; init; }
 
     /// <summary>
+    /// Is told why a connection broke, or was closed after a client's error or timeout. Runs on the loop.
+    /// </summary>
+    public Action<string>? OnFault { get; init; }
+
+    /// <summary>
     /// Maximum open connections over all listeners; further ones are closed. Connections that have not chosen
     /// an export count too, but only until <see cref="NegotiationLimit"/>.
     /// </summary>

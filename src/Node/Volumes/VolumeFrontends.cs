@@ -101,7 +101,10 @@ internal sealed class VolumeFrontends(
             var offer = new NbdOffer { Address = address, Name = request.Volume, Tls = TlsOf(request) };
             _nbd = await NbdService.BindAsync(loop, pool, [export], offer, NbdBufferGroup, host.Time,
                 warning => VolumeLog.Warned(host.Log, request.Volume, warning),
-                text => VolumeLog.Said(host.Log, LogLevel.Information, request.Volume, "tls-files", text));
+                text => VolumeLog.Said(host.Log, LogLevel.Information, request.Volume, "tls-files", text),
+                why => VolumeLog.Said(
+                    host.Log, LogLevel.Information, request.Volume, "nbd-client",
+                    $"the connection of an NBD client has failed: {why}"));
         }
 
         if (request.IsDevice)

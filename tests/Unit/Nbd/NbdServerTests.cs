@@ -23,6 +23,7 @@ public sealed class NbdServerTests : IDisposable
     private readonly TempDirectory _directory = new();
     private readonly PayloadPool _pool = new(8 << 20, table: null);
     private readonly ModelTarget _target = new(4 << 20, NbdWorld.DefaultLimits);
+    private readonly List<string> _faults = [];
     private IConnectionListener? _listener;
     private NbdServer? _server;
     private Task? _listening;
@@ -55,7 +56,7 @@ public sealed class NbdServerTests : IDisposable
         Assert.Equal(0, ReceiveSome(client, new byte[1]));
         client.Dispose();
         _world.Loop.Until(() => _server!.ConnectionCount == 0);
-        Assert.Equal(0, _server!.FaultCount);
+        Assert.Empty(_faults);
         Stop();
         _world.AssertNothingIsLeft();
         Assert.Equal(_pool.CapacityBytes, _pool.FreeBytes);
@@ -66,9 +67,9 @@ public sealed class NbdServerTests : IDisposable
     {
         Start(new NbdServerOptions { NegotiationLimit = TimeSpan.FromMilliseconds(1) });
         using Socket client = Connect();
-        _world.Loop.Until(() => _server!.FaultCount == 1);
-        Assert.Equal("the client has not chosen an export in time", _server!.LastFault);
-        Assert.Equal(0, _server.ConnectionCount);
+        _world.Loop.Until(() => _faults.Count > 0);
+        Assert.Equal("the client has not chosen an export in time", Assert.Single(_faults));
+        Assert.Equal(0, _server!.ConnectionCount);
     }
 
     [Fact]
@@ -216,7 +217,7 @@ public sealed class NbdServerTests : IDisposable
     private void Start(NbdServerOptions options, bool isUnix = true, IBlockTarget? target = null)
     {
         _server = new NbdServer(_world.Loop, _pool, [new NbdExport("disk", "", target ?? _target, 64)],
-            options, TimeProvider.System);
+            options with { OnFault = _faults.Add }, TimeProvider.System);
         EndPoint endPoint = isUnix ? new UnixDomainSocketEndPoint(_directory.File("nbd"))
             : new IPEndPoint(IPAddress.Loopback, 0);
         _listener = _world.Run(new RingConnectionListenerFactory(_world.Transport, new RingListenerOptions())
