@@ -6,7 +6,7 @@ namespace Ublk.ControlPlane.Contracts;
 /// <param name="keep">Gets each event's kind, subject and text, for the audit log; must not block.</param>
 internal sealed class RecentEvents(TimeProvider time, Action<string, string, string>? keep = null)
 {
-    private const int Kept = 4096;
+    public const int Kept = 4096;
 
     private readonly Lock _lock = new();
     private readonly Queue<EventView> _events = new();

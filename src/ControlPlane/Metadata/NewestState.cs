@@ -5,7 +5,7 @@ namespace Ublk.ControlPlane.Metadata;
 internal sealed class NewestState(ClusterState first, Action<int>? onLevel = null)
 {
     // A node that is further behind gets the whole state. Each costs up to 8 bytes for every volume.
-    private const int KeptStates = 128;
+    public const int KeptStates = 128;
 
     private readonly Lock _lock = new();
     private readonly Queue<ClusterState> _former = [];

@@ -171,7 +171,7 @@ public sealed class VhostUserTests : IDisposable
 
     private Task<string> ConnectAsync(TestNode host) => ConnectAsync(host, _guest, "db");
 
-    private static async Task<string> ConnectAsync(TestNode host, TestFrontend guest, string name)
+    internal static async Task<string> ConnectAsync(TestNode host, TestFrontend guest, string name)
     {
         string? socket = null;
         await TestCluster.UntilVolumeAsync(

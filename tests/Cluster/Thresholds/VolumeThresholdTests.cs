@@ -1,0 +1,135 @@
+using System.Text.Json;
+using Ublk.ControlPlane.Client;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Replication.State;
+using Ublk.Replication.Store;
+using Ublk.Testing;
+using Ublk.Tests.Cluster.Safeguards;
+using Ublk.Tests.Cluster.Snapshots;
+using Xunit;
+using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
+
+namespace Ublk.Tests.Cluster.Thresholds;
+
+/// <summary>A volume lives through more than its replicas and its record remember.</summary>
+[Trait("Kind", "Long")]
+public sealed class VolumeThresholdTests
+{
+    private const int Block = 4096;
+
+    [Fact]
+    public async Task AReplicaAndASnapshotAreOlderThanTheHistoryOfEpochs()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode host = cluster.Alpha;
+            using AdminClient client = host.Client();
+            byte[] first = await host.ServeFullAsync("db", 8, "alpha", "beta", "gamma"), now = [.. first];
+            _ = await host.TakeAsync(Of("db", "first"));
+            await cluster.Gamma.TerminateAsync();
+
+            // The regions that are written first do not change in any epoch that the history still has.
+            for (int epoch = 0; epoch < StoreFormat.MaxHistory + 16; epoch++)
+            {
+                _ = await client.CallAsync(VolumeApi.DetachVolume.For("db"), new DetachRequest(), default);
+                _ = await client.CallAsync(
+                    VolumeApi.AttachVolume.For("db"), new AttachRequest { Nbd = "" }, default);
+                int offset = epoch < 2 ? (6 + epoch) * Mebibyte : epoch * Block;
+                now.AsSpan(offset, Block).Fill((byte)epoch);
+                using NbdClient disk = await NbdClient.ConnectAsync(host.SocketOf("db"), "db", default);
+                Assert.Equal(0u, await disk.WriteAsync(offset, now.AsMemory(offset, Block), isFua: false));
+            }
+
+            string image = (await cluster.ImagesAsync("db"))[1];
+            await cluster.Beta.TerminateAsync();
+            JsonElement replica = (await host.DoAsync("replica", "inspect", image, "--json")).Json;
+            Assert.Equal(StoreFormat.MaxHistory, replica.GetProperty("history").GetArrayLength());
+            int ring = replica.GetProperty("ringRecords").GetInt32();
+            Assert.True(replica.GetProperty("lastRecord").GetInt32() > 2 * ring);
+
+            await Task.WhenAll(cluster.Beta.StartAsync(), cluster.Gamma.StartAsync());
+            await TestCluster.UntilInSyncAsync(host, "db");
+            await cluster.AllHaveAsync("db", now);
+            await host.DoAsync("volume", "detach", "db");
+            await host.DoAsync("snapshot", "rollback", "db@first", "--yes");
+            await cluster.AllHaveAsync("db", first);
+        });
+    }
+
+    [Fact]
+    public async Task AWriterOutlivesMoreReplicasThanItHasPlaces()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode host = cluster.Alpha;
+            using AdminClient client = host.Client();
+            await host.ServeAsync(
+                new VolumeRequest { Name = "db", SizeBytes = 8 * Mebibyte, Nodes = ["alpha", "beta"] });
+            await using BlockLoad load = await BlockLoad.StartAsync(host.SocketOf("db"), "db");
+            load.Rest = TimeSpan.FromMilliseconds(50);
+            for (int leaving = 2; leaving <= 2 + (2 * ReplicaMask.Places); leaving++)
+            {
+                var to = new ReplicaRequest(leaving % 2 == 0 ? "gamma" : "beta");
+                await client.FinishAsync(
+                    await client.CallAsync(VolumeApi.ReplaceReplica.For("db", leaving), to, default));
+            }
+
+            Assert.Equal(2, (await load.FinishAsync()).Connections); // Its own, and that of the last look.
+            await cluster.DetachAndCompareAsync(host, "db");
+        });
+    }
+
+    // Without its only peer, the writer is suspended. It goes on in a new epoch.
+    [Fact]
+    public async Task AWriterUsesUpTwoBlocksOfEpochs()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode host = cluster.Alpha;
+            using AdminClient client = host.Client();
+            async Task<ulong> EpochAsync() =>
+                (await client.CallAsync(VolumeApi.Volume.For("db"), default)).Attachment!.Epoch;
+            await host.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 8 * Mebibyte, Replicas = 2 });
+            await using BlockLoad load = await BlockLoad.StartAsync(host.SocketOf("db"), "db");
+            ulong last = await EpochAsync() + (2 * ClusterRules.EpochsAtOnce);
+            for (int restart = 0; await EpochAsync() < last; restart++)
+            {
+                Assert.True(restart < 4 * ClusterRules.EpochsAtOnce, "the restarts use up no epochs");
+                await cluster.Beta.KillAsync();
+                await cluster.Beta.StartAsync();
+                await load.GoOnAsync(50);
+            }
+
+            Assert.Equal(2, (await load.FinishAsync()).Connections);
+            await cluster.DetachAndCompareAsync(host, "db");
+        });
+    }
+
+    [Fact]
+    public async Task AVolumeIsRolledBackMoreOftenThanItsRecordRemembers()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode node = cluster.Alpha;
+            List<byte[]> contents = [await node.ServeFullAsync("db", 1, "alpha")];
+            _ = await node.TakeAsync(Of("db", "s0"));
+            contents.Add(await node.FillAsync("db", 1, seed: 2));
+            _ = await node.TakeAsync(Of("db", "s1"));
+            await node.DoAsync("volume", "detach", "db");
+            for (int i = 0; i < RestoreSpan.MostKept + 2; i++)
+            {
+                await node.DoAsync("snapshot", "rollback", $"db@s{i % 2}", "--yes");
+                await cluster.AllHaveAsync("db", contents[i % 2]);
+            }
+
+            await node.TerminateAsync();
+            ClusterState stored = new MetadataFiles(Path.Combine(node.Data, "metadata")).ReadView()!.State;
+            Assert.Equal(RestoreSpan.MostKept, stored.Volume("db")!.Restored!.Count);
+        });
+    }
+}
