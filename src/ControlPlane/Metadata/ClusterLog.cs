@@ -14,10 +14,26 @@ internal sealed class ClusterLog(NewestState newest, ClusterState? first = null)
 {
     private const int Version = 1;
 
+    private readonly Lock _showing = new();
     private volatile ClusterState _state = first ?? ClusterState.Empty;
+    private bool _isVerified;
+    private int _level;
 
     /// <summary>The state after all commands that were applied here.</summary>
     public ClusterState State => _state;
+
+    /// <summary>
+    /// Lets the node see this machine's states from now on. The library applies entries while it is still
+    /// verifying them, so a damaged log makes wrong states before it is refused.
+    /// </summary>
+    public void Publish()
+    {
+        lock (_showing)
+        {
+            _isVerified = true;
+            Show();
+        }
+    }
 
     public byte[] Apply(ulong index, ReadOnlySequence<byte> command)
     {
@@ -26,7 +42,8 @@ internal sealed class ClusterLog(NewestState newest, ClusterState? first = null)
         if (level > ClusterRules.SteeringLevel)
         {
             // Even if it changes nothing: programs since that level cannot replay a log that holds it.
-            newest.Reach(level);
+            _level = Math.Max(_level, level);
+            Show();
         }
 
         if (level > ClusterRules.Level)
@@ -36,7 +53,8 @@ internal sealed class ClusterLog(NewestState newest, ClusterState? first = null)
         }
 
         (ClusterState after, CommandAnswer answer) = ClusterMachine.Apply(_state, bytes.Span);
-        Show(after);
+        _state = after;
+        Show();
         return JsonSerializer.SerializeToUtf8Bytes(answer, MetadataJson.Default.CommandAnswer);
     }
 
@@ -56,8 +74,9 @@ internal sealed class ClusterLog(NewestState newest, ClusterState? first = null)
                     "start the newer program again");
             }
 
-            Show(json.RootElement.Deserialize(MetadataJson.Default.SavedState)?.State ??
-                throw new InvalidDataException("the cluster's state is missing"));
+            _state = json.RootElement.Deserialize(MetadataJson.Default.SavedState)?.State ??
+                throw new InvalidDataException("the cluster's state is missing");
+            Show();
         }
         catch (Exception damage) when (
             damage is JsonException or KeyNotFoundException or InvalidOperationException or FormatException)
@@ -66,9 +85,15 @@ internal sealed class ClusterLog(NewestState newest, ClusterState? first = null)
         }
     }
 
-    private void Show(ClusterState state)
+    private void Show()
     {
-        _state = state;
-        _ = newest.Offer(state, isWhole: true);
+        lock (_showing)
+        {
+            if (_isVerified)
+            {
+                newest.Reach(_level);
+                _ = newest.Offer(_state, isWhole: true);
+            }
+        }
     }
 }

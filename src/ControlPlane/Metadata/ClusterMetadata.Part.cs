@@ -126,14 +126,15 @@ internal sealed partial class ClusterMetadata
                 Time = _time,
             },
             machine, cancellationToken);
+        machine.Publish();
+        _part = new Part(log, machine);
+        _fault = null;
+        Background.Start("watch of the metadata's log", CloseOnFaultAsync(_part), _ending.Token);
         if (isNew)
         {
             _files.Begun();
         }
 
-        _part = new Part(log, machine);
-        _fault = null;
-        Background.Start("watch of the metadata's log", CloseOnFaultAsync(_part), _ending.Token);
         _logger.PartBegun();
     }
 

@@ -100,7 +100,8 @@ internal sealed class CertificateRenewer : IAsyncDisposable
                 new PeerCertifyRequest(_node.Node, _credentials.RequestAgain()), cancellationToken);
             _credentials.UseCertificate(certificate);
             CertificateLog.Renewed(_log, ClockGap.Text(_credentials.Life.EndsAt));
-            return _credentials.ClockProblemOf(certificate);
+            return _credentials.IsOrphaned ? "this node does not know the authority that has issued it"
+                : _credentials.ClockProblemOf(certificate);
         }
         catch (Exception failure) when (!cancellationToken.IsCancellationRequested)
         {

@@ -18,6 +18,8 @@ public sealed class ClusterLogTests
         Task<ClusterState> waiting = newest.ReachedAsync(1, CancellationToken.None);
         CommandAnswer answer = Apply(log, new MakeCluster(Id(7), Authority, Candidate("a")));
         Assert.Equal((CommandStatus.Done, 1ul), (answer.Status, answer.Revision));
+        Assert.Same(ClusterState.Empty, newest.State);
+        log.Publish();
         Assert.Same(log.State, await waiting);
         Assert.Equal(CommandStatus.Exists,
             Apply(log, new MakeCluster(Id(8), Authority, Candidate("a"))).Status);

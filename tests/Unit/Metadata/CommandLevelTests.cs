@@ -71,6 +71,7 @@ public sealed class CommandLevelTests
     {
         int reached = 0;
         var log = new ClusterLog(new NewestState(ClusterState.Empty, level => reached = level));
+        log.Publish();
         _ = Assert.Throws<InvalidDataException>(() => log.Apply(1, new ReadOnlySequence<byte>(s_future)));
         Assert.Equal(ClusterRules.Level + 1, reached);
     }
