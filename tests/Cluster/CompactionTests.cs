@@ -74,6 +74,15 @@ public sealed class CompactionTests
         });
     }
 
+    /// <summary>How often a node's log has been compacted; 0 if it keeps none.</summary>
+    internal static long CompactionsOf(TestNode node) => Directory.Exists(PagesOf(node))
+        ? (Directory.EnumerateFiles(PagesOf(node)).Select(page => long.Parse(Path.GetFileName(page)))
+            .DefaultIfEmpty().Min() + 1) * EntriesPerPage / Interval
+        : 0;
+
+    private static string PagesOf(TestNode node) =>
+        Path.Combine(node.Data, "metadata", "raft", "log", "metadata");
+
     private static void RequireLockedMemory(TestNode node)
     {
         string locked = File.ReadLines($"/proc/{node.ProcessId}/status")
@@ -119,6 +128,6 @@ public sealed class CompactionTests
         () => $"{node.Name} keeps entries before {index}");
 
     private static bool IsCompacted(TestNode node, long index) =>
-        Directory.EnumerateFiles(Path.Combine(node.Data, "metadata", "raft", "log", "metadata"))
+        Directory.EnumerateFiles(PagesOf(node))
             .All(page => long.Parse(Path.GetFileName(page)) >= index / EntriesPerPage);
 }

@@ -14,6 +14,15 @@ internal sealed class Guest(string export) : IAsyncDisposable
     private Process? _machine;
     private GuestDatabase[] _databases = [];
 
+    /// <summary>How long each database rests after a commit.</summary>
+    public TimeSpan Rest { get; init; }
+
+    /// <summary>Takes the duration of each commit, on any thread.</summary>
+    public Action<TimeSpan>? Timed { get; init; }
+
+    /// <summary>How many transactions the slower database has committed.</summary>
+    public long Commits => _databases.Min(database => database.Commits);
+
     /// <summary>Sets the socket that the next connection uses.</summary>
     /// <param name="socket">Path of the server's socket.</param>
     public void PointTo(string socket)
@@ -28,6 +37,7 @@ internal sealed class Guest(string export) : IAsyncDisposable
     {
         File.SetUnixFileMode(_directory.FullName, UnixFileMode.UserRead | UnixFileMode.UserWrite |
             UnixFileMode.UserExecute | UnixFileMode.GroupExecute | UnixFileMode.OtherExecute);
+        _machine?.Dispose();
         _machine = Begin("unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
             Path.Combine(Checkout.Root, "tests", "Cluster", "guest.sh"), _directory.FullName, export);
         string? said = await _machine.StandardOutput.ReadLineAsync();
@@ -48,7 +58,7 @@ internal sealed class Guest(string export) : IAsyncDisposable
             ];
         }
 
-        await Task.WhenAll(_databases.Select(database => database.StartAsync(inside)));
+        await Task.WhenAll(_databases.Select(database => database.StartAsync(inside, Rest, Timed)));
     }
 
     /// <summary>Waits until each database has committed this many more transactions.</summary>

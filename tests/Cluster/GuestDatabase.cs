@@ -19,9 +19,13 @@ internal sealed class GuestDatabase(string name, params string[] client)
     private long _last;
     private volatile bool _isEnding;
 
+    public long Commits => Interlocked.Read(ref _last);
+
     /// <summary>Checks that all commits are present, and continues inserting.</summary>
     /// <param name="inside">Command prefix that runs a program in the guest.</param>
-    public async Task StartAsync(string[] inside)
+    /// <param name="rest">The pause after each commit.</param>
+    /// <param name="timed">Takes the duration of each commit.</param>
+    public async Task StartAsync(string[] inside, TimeSpan rest, Action<TimeSpan>? timed)
     {
         _isEnding = false;
         _process = Guest.Begin(inside[0], [.. inside[1..], .. client]);
@@ -35,7 +39,7 @@ internal sealed class GuestDatabase(string name, params string[] client)
             numbers[0] == numbers[1] && numbers[1] - _last is 0 or 1,
             $"{name} has {numbers[0]} rows up to {numbers[1]}, and had committed {_last}");
         _last = numbers[1];
-        _working = WorkAsync();
+        _working = Task.Run(() => WorkAsync(rest, timed));
     }
 
     /// <summary>Waits until this many more transactions are committed.</summary>
@@ -57,16 +61,18 @@ internal sealed class GuestDatabase(string name, params string[] client)
         _process = null;
     }
 
-    private async Task WorkAsync()
+    private async Task WorkAsync(TimeSpan rest, Action<TimeSpan>? timed)
     {
         try
         {
             while (!_isEnding)
             {
-                long next = _last + 1;
+                (long next, long start) = (_last + 1, Stopwatch.GetTimestamp());
                 Assert.Equal($"{next}", await AskAsync(
                     $"INSERT INTO t VALUES ({next}, 'word {next}') RETURNING n;"));
                 Interlocked.Exchange(ref _last, next);
+                timed?.Invoke(Stopwatch.GetElapsedTime(start));
+                await Task.Delay(rest);
             }
 
             _process!.StandardInput.Close();

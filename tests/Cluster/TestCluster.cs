@@ -124,16 +124,17 @@ internal sealed class TestCluster : IAsyncDisposable
         return cluster;
     }
 
-    /// <summary>Starts three nodes in a network that can be joined to another site's.</summary>
+    /// <summary>Starts a cluster in a network that can be joined to another site's.</summary>
     /// <param name="prepareAsync">Sets up the nodes and their disks.</param>
-    public static async Task<TestCluster> StartSiteAsync(int site, Func<TestCluster, Task> prepareAsync)
+    public static async Task<TestCluster> StartSiteAsync(
+        int site, Func<TestCluster, Task> prepareAsync, int nodes = 3)
     {
-        var cluster = new TestCluster(3, isApart: true, site: site);
+        var cluster = new TestCluster(nodes, isApart: true, site: site);
         await cluster.GuardAsync(async () =>
         {
             await prepareAsync(cluster);
             await Task.WhenAll(cluster.Nodes.Select(node => node.StartAsync()));
-            await cluster.JoinAsync(3);
+            await cluster.JoinAsync(nodes);
         });
         return cluster;
     }

@@ -67,6 +67,12 @@ internal sealed class TestNode(string name, string address, string directory, st
     /// </summary>
     public bool HasDefaultStatusTimeout { get; set; } = Thoroughness.IsMeasured;
 
+    /// <summary>Whether the daemon chooses the number of its loops. Otherwise it has two.</summary>
+    public bool HasDefaultLoops { get; set; }
+
+    /// <summary>The command that starts the program for an operator's verbs.</summary>
+    public string[] OperatorProgram { get; set; } = Qublk.Command;
+
     /// <summary>The command that starts this node's program, used from its next start.</summary>
     public string[] Program { get; set; } = Qublk.Command;
 
@@ -75,12 +81,15 @@ internal sealed class TestNode(string name, string address, string directory, st
         "serve", "--data", Data, "--log", "text", "--listen", Settings.GetValueOrDefault("listen", Address));
 
     /// <summary>Starts a verb on the node's host, with its settings and its log.</summary>
-    public Process Spawn(params string[] verb)
+    public Process Spawn(params string[] verb) => Spawn(Program, verb);
+
+    /// <summary>The same with another command for the program.</summary>
+    public Process Spawn(string[] program, params string[] verb)
     {
         Directory.CreateDirectory(Run);
         // Not ip(8): its mount namespace would keep the disks of other nodes mounted.
         string[] enter = space is null ? [] : ["nsenter", $"--net=/run/netns/{space}"];
-        string[] command = [.. enter, .. Program, .. verb];
+        string[] command = [.. enter, .. program, .. verb];
         var start = new ProcessStartInfo(
             "/bin/sh", ["-c", "exec \"$@\" >>\"$LOG\" 2>&1 </dev/null", "sh", .. command])
         {
@@ -89,7 +98,11 @@ internal sealed class TestNode(string name, string address, string directory, st
         start.Environment["LOG"] = Log;
         start.Environment["QUBLK_RUN_DIR"] = Run;
         start.Environment["DOTNET_TieredPGO"] = "0";
-        start.Environment["QUBLK_LOOPS"] = "2"; // With one, nothing would have to find the right one.
+        if (!HasDefaultLoops)
+        {
+            start.Environment["QUBLK_LOOPS"] = "2"; // With one, nothing would have to find the right one.
+        }
+
         if (!HasDefaultStatusTimeout)
         {
             start.Environment["QUBLK_STATUS_TIMEOUT"] = "2s";
@@ -173,7 +186,8 @@ internal sealed class TestNode(string name, string address, string directory, st
     }
 
     /// <summary>Runs a verb against the daemon.</summary>
-    public Task<Outcome> AskAsync(params string[] arguments) => Qublk.RunAsync(Run, arguments);
+    public Task<Outcome> AskAsync(params string[] arguments) =>
+        Qublk.RunAsync(OperatorProgram, Run, arguments);
 
     /// <summary>Runs a verb against the daemon, and asserts success.</summary>
     public async Task<Outcome> DoAsync(params string[] arguments) => (await AskAsync(arguments)).Done();

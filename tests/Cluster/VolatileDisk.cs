@@ -25,13 +25,20 @@ internal sealed class VolatileDisk(string mount, string directory) : IAsyncDispo
     /// <summary>Whether it answers flushes without carrying them out, from then too.</summary>
     public bool IgnoresFlushes { get; set; }
 
+    /// <summary>Its filesystem, ext4 or xfs, from the next time that it is formatted.</summary>
+    public string Filesystem { get; set; } = "ext4";
+
+    /// <summary>Without the cache it is a plain loop device: much faster, but it loses nothing.</summary>
+    public bool HasCache { get; set; } = true;
+
     private string Image => Path.Combine(directory, "disk.img");
 
     private string Served => Path.Combine(directory, "disk", "served");
 
-    // Nothing may be filled that is not this test's.
-    private string Filler => _isMounted
-        ? Path.Combine(mount, "filler") : throw new InvalidOperationException($"{mount} is not mounted");
+    // Nothing may be filled or unmounted that is not this test's.
+    private string Own => _isMounted ? mount : throw new InvalidOperationException($"{mount} is not mounted");
+
+    private string Filler => Path.Combine(Own, "filler");
 
     /// <summary>Makes it, and mounts it.</summary>
     /// <param name="mebibytes">Its size.</param>
@@ -39,13 +46,33 @@ internal sealed class VolatileDisk(string mount, string directory) : IAsyncDispo
     {
         _ = Directory.CreateDirectory(Path.GetDirectoryName(Served)!);
         _ = Directory.CreateDirectory(mount);
+        File.Delete(Image);
         _ = await RunAsync("truncate", "-s", $"{mebibytes}M", Image);
-        _ = await RunAsync("mkfs.ext4", "-q", "-F", Image);
+        _ = await RunAsync($"mkfs.{Filesystem}", "-q", Image);
         await PowerOnAsync();
     }
 
     /// <summary>The disk has power again, and is mounted.</summary>
     public async Task PowerOnAsync()
+    {
+        if (HasCache)
+        {
+            await StartCacheAsync();
+        }
+
+        // Such a loop device goes with its mount, also if the test is killed.
+        _ = await RunAsync("mount", "-t", Filesystem, "-o", "loop", HasCache ? Served : Image, mount);
+        _isMounted = true;
+    }
+
+    /// <summary>Takes a disk without a cache from under its daemon, whose open files go on working.</summary>
+    public async Task PullAsync()
+    {
+        _ = await RunAsync("umount", "--lazy", Own);
+        _isMounted = false;
+    }
+
+    private async Task StartCacheAsync()
     {
         string socket = Path.Combine(directory, "disk.sock"), process = Path.Combine(directory, "disk.pid");
         File.Delete(socket);
@@ -65,10 +92,6 @@ internal sealed class VolatileDisk(string mount, string directory) : IAsyncDispo
         await Wait.UntilAsync(
             () => Task.FromResult(server.HasExited || File.Exists(Served)),
             () => $"nbdfuse does not serve {Served}");
-
-        // Such a loop device goes with its mount, also if the test is killed.
-        _ = await RunAsync("mount", "-t", "ext4", "-o", "loop", Served, mount);
-        _isMounted = true;
     }
 
     /// <summary>Uses up all free space, also what is reserved for root.</summary>
@@ -114,7 +137,10 @@ internal sealed class VolatileDisk(string mount, string directory) : IAsyncDispo
         {
             _isMounted = false;
             await ReleaseAsync("umount", mount);
-            await ReleaseAsync("umount", Path.GetDirectoryName(Served)!);
+            if (HasCache)
+            {
+                await ReleaseAsync("umount", Path.GetDirectoryName(Served)!);
+            }
         }
     }
 

@@ -13,6 +13,10 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 . "$root/eng/lib/qemu.sh"
 
 directory=$1
+# This namespace's copies of the nodes' disks would keep them mounted when a test takes them away.
+findmnt --list --noheadings --output TARGET | while read -r target; do
+    if [[ $target == "${directory%/*}"/ublk-cluster-* ]]; then umount --lazy "$target"; fi
+done
 qsd_command "$(qsd_resolve)" qemu-storage-daemon
 cd "$directory"
 mkdir -p fs run
@@ -41,7 +45,7 @@ chown postgres run
 # Process numbers repeat in each new namespace, so the lock files of a killed server can name a live process.
 rm -f fs/postgres/postmaster.pid run/.s.PGSQL.*.lock
 as_postgres postgres -D fs/postgres -c listen_addresses= -c "unix_socket_directories=$directory/run" \
-    -c shared_buffers=16MB >>log 2>&1 &
+    -c shared_buffers=16MB -c client_min_messages=warning >>log 2>&1 &
 database=$!
 until as_postgres psql -h "$directory/run" -c '' postgres 2>/dev/null; do
     kill -0 "$database"
@@ -55,6 +59,6 @@ wait "$database"
 as_postgres pg_checksums --check -D fs/postgres
 [[ $(sqlite3 fs/lite 'PRAGMA integrity_check') == ok ]]
 umount fs
-e2fsck -fn disk
+e2fsck -fn disk 2>&1
 kill "$qemu"
 wait "$qemu"

@@ -39,14 +39,15 @@ internal sealed record JudgeFault(
             _ => true,
         });
 
-    public async Task HitAsync(Step step, Random random)
+    public Task HitAsync(Step step, Random random) => HitAsync(step,
+    [
+        .. step.Cluster.Up.Where(node => Harm != Harm.Image || step.Volume!.ImagesOn(node).Length > 0)
+            .OrderBy(node => random.Next(step.Concerned.Contains(node) ? 100 : 400)).Take(Nodes),
+    ]);
+
+    public async Task HitAsync(Step step, TestNode[] nodes)
     {
         JudgedCluster cluster = step.Cluster;
-        TestNode[] nodes =
-        [
-            .. cluster.Up.Where(node => Harm != Harm.Image || step.Volume!.ImagesOn(node).Length > 0)
-                .OrderBy(node => random.Next(step.Concerned.Contains(node) ? 100 : 400)).Take(Nodes),
-        ];
         foreach (TestNode node in nodes)
         {
             cluster.Note($"FAULT: {node.Name} {Name}");

@@ -72,40 +72,7 @@ public sealed class JudgeTests
             return $"Seed {seed} has failed. {failure.Message}\n" +
                 $"Repeat it with: {program}QUBLK_SEEDS={seed} dotnet " +
                 $"{typeof(JudgeTests).Assembly.Location} -trait Kind=Judge\n{cluster.Steps}\n{failure}\n" +
-                await EvidenceAsync(cluster, seed);
+                await cluster.EvidenceAsync(Path.Combine(AppContext.BaseDirectory, $"judge-{seed}"));
         }
-    }
-
-    // The cause often lies a round before the failure, so the whole logs are kept as well.
-    private static async Task<string> EvidenceAsync(JudgedCluster cluster, int seed)
-    {
-        const int ShownLines = 50;
-        string folder = Directory.CreateDirectory(Path.Combine(AppContext.BaseDirectory, $"judge-{seed}"))
-            .FullName;
-        List<string> lines = [$"The daemons' whole logs are in {folder}."];
-        string[] questions =
-        [
-            "status", "disk list", "snapshot list",
-            .. cluster.Volumes.Select(one => $"volume explain {one.Name}"),
-        ];
-        foreach (string question in cluster.Up is [] ? [] : questions)
-        {
-            Exception? hang = await Record.ExceptionAsync(async () =>
-                lines.Add($"--- {question}\n{(await cluster.Up[0].AskAsync(question.Split())).Text}"));
-            if (hang is not null)
-            {
-                lines.Add($"--- {question}\n{hang.Message}");
-                break;
-            }
-        }
-
-        foreach (TestNode node in cluster.Nodes)
-        {
-            File.Copy(node.Log, Path.Combine(folder, $"{node.Name}.log"), overwrite: true);
-            lines.Add($"--- {node.Name} ({(node.IsRunning ? "runs" : "has ended")})");
-            lines.AddRange(node.ReadLog().Split('\n').TakeLast(ShownLines));
-        }
-
-        return string.Join('\n', lines);
     }
 }

@@ -30,6 +30,15 @@ internal sealed class JudgedCluster(TestCluster daemons, JudgedDisks disks, int 
     /// <summary>Seed 0 is the tour: it has no faults, and every verb must succeed.</summary>
     public bool IsTour => seed == 0;
 
+    /// <summary>Whether no fault interrupts a verb, so that each command is waited for to its end.</summary>
+    public bool IsCalm { get; init; } = seed == 0;
+
+    /// <summary>How long a volume's load rests after each batch of requests.</summary>
+    public TimeSpan LoadRest { get; init; } = TimeSpan.FromMilliseconds(15);
+
+    /// <summary>The names of volumes that have no model, because their guests check them.</summary>
+    public string[] GuestVolumes { get; init; } = [];
+
     public IReadOnlyList<TestNode> Nodes => daemons.Nodes;
 
     /// <summary>The nodes that do not answer, and whether each has lost its disk.</summary>
@@ -68,6 +77,8 @@ internal sealed class JudgedCluster(TestCluster daemons, JudgedDisks disks, int 
     /// <summary>Keeps the first accusation, from any thread; a null problem is none.</summary>
     public void Accuse(string what, string? problem) =>
         _accusation ??= problem is null ? null : $"{what} is wrong: {problem}.";
+
+    public bool IsAccused => _accusation is not null;
 
     public void ThrowIfAccused()
     {
@@ -155,6 +166,39 @@ internal sealed class JudgedCluster(TestCluster daemons, JudgedDisks disks, int 
         }
 
         ThrowIfAccused();
+    }
+
+    /// <summary>The cluster's status, and the ends of its logs.</summary>
+    /// <param name="folder">Gets the whole logs, because the cause often lies a round earlier.</param>
+    public async Task<string> EvidenceAsync(string folder)
+    {
+        const int ShownLines = 50;
+        _ = Directory.CreateDirectory(folder);
+        List<string> lines = [$"The daemons' whole logs are in {folder}."];
+        string[] questions =
+        [
+            "status", "disk list", "snapshot list",
+            .. Volumes.Select(one => $"volume explain {one.Name}"),
+        ];
+        foreach (string question in Up is [] ? [] : questions)
+        {
+            Exception? hang = await Record.ExceptionAsync(async () =>
+                lines.Add($"--- {question}\n{(await Up[0].AskAsync(question.Split())).Text}"));
+            if (hang is not null)
+            {
+                lines.Add($"--- {question}\n{hang.Message}");
+                break;
+            }
+        }
+
+        foreach (TestNode node in Nodes)
+        {
+            File.Copy(node.Log, Path.Combine(folder, $"{node.Name}.log"), overwrite: true);
+            lines.Add($"--- {node.Name} ({(node.IsRunning ? "runs" : "has ended")})");
+            lines.AddRange(node.ReadLog().Split('\n').TakeLast(ShownLines));
+        }
+
+        return string.Join('\n', lines);
     }
 
     public static async Task<ClusterView?> TryLookAsync(TestNode? node)

@@ -1,7 +1,9 @@
 namespace Ublk.Tests.Cluster.Judge;
 
 /// <summary>Each node's first disk, and the second that some get. A fault hits both.</summary>
-internal sealed class JudgedDisks(TestCluster daemons) : IAsyncDisposable
+/// <param name="mebibytes">The size of each.</param>
+internal sealed class JudgedDisks(TestCluster daemons, int mebibytes = JudgedDisks.Mebibytes)
+    : IAsyncDisposable
 {
     public const int Mebibytes = 512; // A smaller ext4 has blocks of 1 KiB, and tears writes.
 
@@ -23,8 +25,29 @@ internal sealed class JudgedDisks(TestCluster daemons) : IAsyncDisposable
     {
         if (!_second.ContainsKey(node))
         {
-            _second[node] = new VolatileDisk(SecondOf(node), $"{SecondOf(node)}-disk");
-            await _second[node].FormatAsync(Mebibytes);
+            _second[node] = new VolatileDisk(SecondOf(node), $"{SecondOf(node)}-disk")
+            {
+                Filesystem = Of(node)[0].Filesystem, HasCache = Of(node)[0].HasCache,
+            };
+            await _second[node].FormatAsync(mebibytes);
+        }
+    }
+
+    /// <summary>The second disk goes away under the running daemon. The next one is empty.</summary>
+    public async Task PullSecondAsync(TestNode node)
+    {
+        await _second[node].PullAsync();
+        _ = _second.Remove(node);
+    }
+
+    /// <summary>What a reboot does once the daemon has stopped.</summary>
+    public async Task RebootAsync(TestNode node)
+    {
+        Directory.Delete(node.Run, recursive: true);
+        foreach (VolatileDisk disk in Of(node))
+        {
+            await disk.CutPowerAsync();
+            await disk.PowerOnAsync();
         }
     }
 
@@ -52,7 +75,7 @@ internal sealed class JudgedDisks(TestCluster daemons) : IAsyncDisposable
     {
         await PowerOffAsync(node);
         _ = _second.Remove(node);
-        await Of(node)[0].FormatAsync(Mebibytes);
+        await Of(node)[0].FormatAsync(mebibytes);
     }
 
     public async ValueTask DisposeAsync()

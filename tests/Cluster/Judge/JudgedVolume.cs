@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.Tests.Cluster.Judge;
@@ -8,7 +9,7 @@ namespace Ublk.Tests.Cluster.Judge;
 /// </summary>
 internal sealed class JudgedVolume(JudgedCluster cluster, string name, VolumeModel model, int seed)
 {
-    private const int Depth = 4, RestMs = 15, LookMs = 500, LooksForLastFlush = 12;
+    private const int Depth = 4, LookMs = 500, LooksForLastFlush = 12;
 
     private readonly Random _random = new(seed);
     private volatile bool _isStopping;
@@ -35,6 +36,12 @@ internal sealed class JudgedVolume(JudgedCluster cluster, string name, VolumeMod
 
     /// <summary>Whether the client uses the destination while the volume is shared.</summary>
     public bool IsMigrated { get; set; }
+
+    /// <summary>Whether a repair leaves its schedule of scrubs.</summary>
+    public bool KeepsScrubs { get; set; }
+
+    /// <summary>Takes the duration of each request that has succeeded, on any thread.</summary>
+    public Action<TimeSpan>? Timed { get; set; }
 
     public bool MayBeOn(TestNode node) => Id is null || ImagesOn(node).Length > 0;
 
@@ -112,7 +119,7 @@ internal sealed class JudgedVolume(JudgedCluster cluster, string name, VolumeMod
     {
         model.Connect();
         int blocks = (int)(client.SizeBytes / BlockRecord.Bytes);
-        for (bool isLast = false; !isLast; await Task.Delay(RestMs))
+        for (bool isLast = false; !isLast; await Task.Delay(cluster.LoadRest))
         {
             isLast = _isStopping;
             Task<uint[]> batch = Task.WhenAll(Enumerable.Range(0, Depth).Select(_ => _random.Next(blocks))
@@ -135,7 +142,7 @@ internal sealed class JudgedVolume(JudgedCluster cluster, string name, VolumeMod
     // Flushes are rare, so that a power cut usually meets writes that are not flushed.
     private async Task<uint> RequestAsync(NbdClient client, int block, int kind)
     {
-        long offset = (long)block * BlockRecord.Bytes;
+        (long offset, long start) = ((long)block * BlockRecord.Bytes, Stopwatch.GetTimestamp());
         Action? flushed = kind < 2 ? model.BeginFlush() : null;
         uint error;
         if (kind == 0)
@@ -157,7 +164,12 @@ internal sealed class JudgedVolume(JudgedCluster cluster, string name, VolumeMod
             cluster.Accuse($"A read of volume {name}", error == 0 ? model.CheckRead(block, bytes) : null);
         }
 
-        (error == 0 ? flushed : null)?.Invoke();
+        if (error == 0)
+        {
+            flushed?.Invoke();
+            Timed?.Invoke(Stopwatch.GetElapsedTime(start));
+        }
+
         return error;
     }
 }

@@ -43,8 +43,15 @@ internal sealed class Repair(JudgedCluster cluster)
 
     public static bool IsBusy(ClusterView view) => view.Jobs.Any(job => job.Stage == JobStage.Running);
 
-    private static bool IsWhole(VolumeView view) => view is { Health: "healthy", IsChanging: false } &&
+    public static bool IsWhole(VolumeView view) => view is { Health: "healthy", IsChanging: false } &&
         view.Replicas.All(replica => replica is { Decides: true, Stage: ReplicaStage.InSync });
+
+    private async Task<ClusterView> LookAsync()
+    {
+        ClusterView view = await cluster.LookAsync();
+        VolumeView[] judged = [.. view.Volumes.Where(one => !cluster.GuestVolumes.Contains(one.Name))];
+        return view with { Volumes = judged };
+    }
 
     private bool IsGone(string node) => !cluster.Up.Any(one => one.Name == node);
 
@@ -90,7 +97,7 @@ internal sealed class Repair(JudgedCluster cluster)
         // What a job does to the last copies shows only if it is left to its end.
         _expendable.UnionWith(cluster.Volumes.Where(volume => volume.Model.IsForfeited));
         _since = Stopwatch.GetTimestamp();
-        while (_expendable.Count > 0 && IsBusy(await cluster.LookAsync()) && !HasWaited(s_jobPatience))
+        while (_expendable.Count > 0 && IsBusy(await LookAsync()) && !HasWaited(s_jobPatience))
         {
             await Task.Delay(500);
         }
@@ -103,7 +110,7 @@ internal sealed class Repair(JudgedCluster cluster)
         }
 
         // Otherwise the job that replaces a node would try for minutes to rebuild what was given up.
-        foreach (VolumeView view in (await cluster.LookAsync()).Volumes.ExceptBy(
+        foreach (VolumeView view in (await LookAsync()).Volumes.ExceptBy(
             cluster.Volumes.Select(volume => volume.Id), view => view.Id, StringComparer.Ordinal))
         {
             _ = await RunAsync("volume", "detach", view.Name, "--force", "--yes");
@@ -125,7 +132,7 @@ internal sealed class Repair(JudgedCluster cluster)
 
     private async Task<bool> HasLeaderAsync()
     {
-        ClusterView view = await cluster.LookAsync();
+        ClusterView view = await LookAsync();
         if (cluster.MinorityIn(view) is not [TestNode survivor, ..])
         {
             return view.Leader == view.Node;
@@ -149,7 +156,7 @@ internal sealed class Repair(JudgedCluster cluster)
     // After a recovery, the model expects nothing of a volume, so its restore may run again.
     private async Task<bool> ResumePausedAsync()
     {
-        VolumeView? paused = (await cluster.LookAsync()).Volumes.FirstOrDefault(one => one.IsPaused == true);
+        VolumeView? paused = (await LookAsync()).Volumes.FirstOrDefault(one => one.IsPaused == true);
         if (paused is not null)
         {
             _ = await RunAsync(ResumeOf(paused));
@@ -163,7 +170,7 @@ internal sealed class Repair(JudgedCluster cluster)
 
     private async Task<bool> AcceptLossAsync(JudgedVolume volume)
     {
-        VolumeView? view = (await cluster.LookAsync()).Volumes.FirstOrDefault(one => one.Id == volume.Id);
+        VolumeView? view = (await LookAsync()).Volumes.FirstOrDefault(one => one.Id == volume.Id);
         ReplicaView[] voting = [.. view?.Replicas.Where(one => one.Decides || one.IsExcluded == true) ?? []];
         ReplicaView[] kept = [.. voting.Where(replica => !IsGone(replica.Node))];
         if (_expendable.Contains(volume))
@@ -199,7 +206,7 @@ internal sealed class Repair(JudgedCluster cluster)
     private async Task<bool> IsWellAsync()
     {
         cluster.ThrowIfAccused();
-        ClusterView view = await cluster.LookAsync();
+        ClusterView view = await LookAsync();
         await EndDrainsAsync(view);
         string[] lost = await _snapshots.ExcusedLossesAsync();
         foreach (VolumeView half in view.Volumes.Where(one => one.Restore is { } restore &&
@@ -305,7 +312,7 @@ internal sealed class Repair(JudgedCluster cluster)
             { Attachment: null } when volume is null => ["volume", "delete", view.Name, "--yes", "--no-wait"],
             _ when volume is null => ["volume", "detach", view.Name, "--force", "--yes"],
             { IsPaused: true } => ResumeOf(view),
-            { Class: not (null or "") } or { ScrubDueAt: not null } =>
+            { Class: not (null or "") } or { ScrubDueAt: not null } when !volume.KeepsScrubs =>
                 ["volume", "set", view.Name, "--class", "any", "--scrub", "never"],
             { Sharing: { } two } => ["volume", "unshare", view.Name, two.Source.Node, "--force", "--yes"],
             _ when bad is { Decides: true } && lacksQuorum && !IsGone(bad.Node) =>
@@ -330,7 +337,7 @@ internal sealed class Repair(JudgedCluster cluster)
         await volume.StopLoadAsync();
         for (long start = Stopwatch.GetTimestamp(); ; await Task.Delay(200))
         {
-            VolumeView? view = (await cluster.LookAsync()).Volumes.FirstOrDefault(one => one.Id == volume.Id);
+            VolumeView? view = (await LookAsync()).Volumes.FirstOrDefault(one => one.Id == volume.Id);
             if (view is null || !IsWhole(view) || await ReadAsync(volume, view) is not { } bytes)
             {
                 return false;

@@ -59,7 +59,7 @@ internal sealed record Step(JudgedCluster Cluster, int Number, Random Random, st
 
     /// <summary>Among faults, no command is waited for long: its change goes on in later steps.</summary>
     public string[] Timeout(int seconds = 6) =>
-        ["--timeout", $"{(Cluster.IsTour ? Wait.Limit.TotalSeconds : seconds)}s"];
+        ["--timeout", $"{(Cluster.IsCalm ? Wait.Limit.TotalSeconds : seconds)}s"];
 
     /// <summary>Runs a command that takes a timeout, and returns whether it has succeeded.</summary>
     public async Task<bool> ChangeAsync(params string[] words) =>
@@ -79,7 +79,7 @@ internal sealed record Step(JudgedCluster Cluster, int Number, Random Random, st
     /// <summary>Now and then, the option that gives up one copy of these volumes' snapshots.</summary>
     public string[] MayDropSnapshots(params List<JudgedVolume> volumes)
     {
-        if (Cluster.IsTour || Random.Next(5) > 0)
+        if (Cluster.IsCalm || Random.Next(5) > 0)
         {
             return [];
         }

@@ -189,6 +189,15 @@ internal sealed class VolumeModel
         };
     }
 
+    /// <summary>
+    /// Forgets the writes that an earlier cut has outdated, so that a long load needs bounded memory. The
+    /// volume must not have been rolled back since, and no older cut may still be open.
+    /// </summary>
+    public void Forget(VolumeModel cut) => Update((number, block) => block with
+    {
+        Written = [.. block.Written.Where(one => one >= cut.At(number).Flushed || block.Open.Contains(one))],
+    });
+
     public VolumeModel Copy()
     {
         var copy = new VolumeModel();

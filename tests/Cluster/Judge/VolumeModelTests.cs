@@ -21,6 +21,17 @@ public sealed class VolumeModelTests
     }
 
     [Fact]
+    public void OnlyWritesThatACutHasOutdatedAreForgotten()
+    {
+        byte[] outdated = Write(), unanswered = _model.Begin(0).Bytes, kept = Write();
+        Func<VolumeModel> cut = _model.BeginCut();
+        byte[] later = Write();
+        _model.Forget(cut());
+        Assert.All([unanswered, kept, later], bytes => Assert.Null(cut().Check(bytes)));
+        Assert.Contains("foreign", cut().Check(outdated));
+    }
+
+    [Fact]
     public void AFlushAfterAPowerCutVouchesForItsOwnConnection()
     {
         byte[] flushed = Write(isFlushed: true);
