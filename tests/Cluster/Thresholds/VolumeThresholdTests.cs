@@ -33,7 +33,9 @@ public sealed class VolumeThresholdTests
             // The regions that are written first do not change in any epoch that the history still has.
             for (int epoch = 0; epoch < StoreFormat.MaxHistory + 16; epoch++)
             {
-                _ = await client.CallAsync(VolumeApi.DetachVolume.For("db"), new DetachRequest(), default);
+                // The daemon may not have noticed yet that the last client has gone.
+                _ = await client.CallAsync(
+                    VolumeApi.DetachVolume.For("db"), new DetachRequest(IsForced: true), default);
                 _ = await client.CallAsync(
                     VolumeApi.AttachVolume.For("db"), new AttachRequest { Nbd = "" }, default);
                 int offset = epoch < 2 ? (6 + epoch) * Mebibyte : epoch * Block;
@@ -52,7 +54,7 @@ public sealed class VolumeThresholdTests
             await Task.WhenAll(cluster.Beta.StartAsync(), cluster.Gamma.StartAsync());
             await TestCluster.UntilInSyncAsync(host, "db");
             await cluster.AllHaveAsync("db", now);
-            await host.DoAsync("volume", "detach", "db");
+            await host.DoAsync("volume", "detach", "db", "--force", "--yes");
             await host.DoAsync("snapshot", "rollback", "db@first", "--yes");
             await cluster.AllHaveAsync("db", first);
         });
@@ -82,30 +84,37 @@ public sealed class VolumeThresholdTests
         });
     }
 
-    // Without its only peer, the writer is suspended. It goes on in a new epoch.
+    // Each run of the host's daemon takes an epoch, and only the voter could give it more.
     [Fact]
-    public async Task AWriterUsesUpTwoBlocksOfEpochs()
+    public async Task AHostUsesUpItsEpochsWhileTheMetadataIsDown()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2);
         await cluster.GuardAsync(async () =>
         {
-            TestNode host = cluster.Alpha;
-            using AdminClient client = host.Client();
-            async Task<ulong> EpochAsync() =>
-                (await client.CallAsync(VolumeApi.Volume.For("db"), default)).Attachment!.Epoch;
-            await host.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 8 * Mebibyte, Replicas = 2 });
-            await using BlockLoad load = await BlockLoad.StartAsync(host.SocketOf("db"), "db");
-            ulong last = await EpochAsync() + (2 * ClusterRules.EpochsAtOnce);
-            for (int restart = 0; await EpochAsync() < last; restart++)
+            (TestNode voter, TestNode host) = (cluster.Alpha, cluster.Beta);
+            async Task<ulong> ServedEpochAsync()
             {
-                Assert.True(restart < 4 * ClusterRules.EpochsAtOnce, "the restarts use up no epochs");
-                await cluster.Beta.KillAsync();
-                await cluster.Beta.StartAsync();
-                await load.GoOnAsync(50);
+                await TestCluster.UntilServedAsync(host, "db", host);
+                JsonElement volume = (await host.VolumeAsync("db"))!.Value;
+                return volume.GetProperty("attachment").GetProperty("epoch").GetUInt64();
             }
 
-            Assert.Equal(2, (await load.FinishAsync()).Connections);
-            await cluster.DetachAndCompareAsync(host, "db");
+            byte[] bytes = await host.ServeFullAsync("db", 1, "beta");
+            for (int block = 0; block < 2; block++)
+            {
+                ulong last = await ServedEpochAsync() + ClusterRules.EpochsAtOnce - 1;
+                await voter.TerminateAsync();
+                do
+                {
+                    await host.RestartAsync(host.Program);
+                }
+                while (await ServedEpochAsync() < last);
+
+                await host.RestartAsync(host.Program);
+                await voter.StartAsync();
+                Assert.True(await ServedEpochAsync() > last);
+                Assert.Equal(StoredContent.Of(bytes), await StoredContent.OfAsync(host.SocketOf("db"), "db"));
+            }
         });
     }
 
