@@ -56,8 +56,7 @@ internal static class AdminTables
                 NotRenewed(node));
         }
 
-        foreach (string problem in cluster.Nodes.SelectMany(ProblemsOf)
-            .Concat(cluster.ExpiringAccesses?.Select(access => access.Describe()) ?? []))
+        foreach (string problem in ProblemsOf(cluster))
         {
             output.Say(problem);
         }
@@ -400,6 +399,9 @@ internal static class AdminTables
     private static string OwnerOf(string image, ClusterView cluster) =>
         cluster.Volumes.FirstOrDefault(volume => image.Contains(volume.Id, StringComparison.Ordinal))?.Name ??
         $"an unknown volume ({Path.GetFileName(image)})";
+
+    private static IEnumerable<string> ProblemsOf(ClusterView cluster) => cluster.Nodes
+        .SelectMany(ProblemsOf).Concat(cluster.ExpiringAccesses?.Select(access => access.Describe()) ?? []);
 
     private static IEnumerable<string> ProblemsOf(NodeView node) => node.AllDisks()
         .Where(disk => disk.Problem is not null)

@@ -89,7 +89,7 @@ internal static class MetadataCommands
     {
         var command = new Verb("recover", "Make a stopped node the only metadata voter",
             "Use this only after most voters are lost for good. Changes that only those voters had stored " +
-            "are lost. Run it on the voter with the longest usable log ('qublk metadata show'). If there " +
+            "are lost. Run it on the voter with the longest usable log, which 'show' prints. If there " +
             "is none, add --from-copy, on the node with the highest revision.",
             examples: ["metadata recover --data /var/lib/qublk"])
         {
@@ -109,8 +109,9 @@ internal static class MetadataCommands
 
             if (isFromCopy)
             {
+                AuthorityRecord authority = ClusterAuthority.SucceedLost(found.State, TimeProvider.System);
                 await ClusterRecovery.RebuildLogAsync(
-                    directory.MetadataPath, found.State, identity.Address, TimeProvider.System);
+                    directory.MetadataPath, found.State, authority, identity.Address, TimeProvider.System);
             }
 
             ClusterState state = await ClusterRecovery.RecoverAsync(

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Wire.Ids;
 
@@ -76,6 +77,15 @@ internal sealed class ClusterAuthority : IDisposable
         return new AuthorityRecord(
             AuthorityLine.Extend(line, KeyHandover.Sign(own, next.Hash), next.CertificatePem),
             next.ExportKey());
+    }
+
+    /// <summary>Creates a successor to an authority whose key is lost, and so signs no handover.</summary>
+    /// <returns>The extended line, with the successor's key.</returns>
+    public static AuthorityRecord SucceedLost(ClusterState state, TimeProvider time)
+    {
+        using ClusterAuthority next = Create(new ClusterId(HexIds.Parse(state.Cluster)), time);
+        return new AuthorityRecord(
+            AuthorityLine.Extend(state.Authority!.CertificatePem, "", next.CertificatePem), next.ExportKey());
     }
 
     /// <summary>Loads an existing authority.</summary>

@@ -1,9 +1,7 @@
 using System.Net;
 using System.Text.Json;
 using Ublk.Common;
-using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Raft;
-using Ublk.Wire.Ids;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -112,11 +110,11 @@ internal static class ClusterRecovery
 
     /// <summary>
     /// Makes a new log from a node's copy of the state, for <see cref="RecoverAsync"/>. A copy lacks the
-    /// voters' secrets. So the cluster gets a new authority, and its join tokens are dropped.
+    /// voters' secrets. So the cluster needs a new authority, and its join tokens are dropped.
     /// </summary>
     /// <param name="directory">The node's directory of the metadata.</param>
     public static async Task RebuildLogAsync(
-        string directory, ClusterState copy, string address, TimeProvider time,
+        string directory, ClusterState copy, AuthorityRecord authority, string address, TimeProvider time,
         CancellationToken cancellationToken = default)
     {
         var files = new MetadataFiles(directory);
@@ -125,11 +123,8 @@ internal static class ClusterRecovery
             Directory.Delete(files.NewLogPath, recursive: true);
         }
 
-        using var authority = ClusterAuthority.Create(new ClusterId(HexIds.Parse(copy.Cluster)), time);
-        string line = AuthorityLine.Extend(copy.Authority!.CertificatePem, "", authority.CertificatePem);
         var machine = new ClusterLog(
-            new NewestState(ClusterState.Empty),
-            copy with { Authority = new AuthorityRecord(line, authority.ExportKey()), Tokens = [] });
+            new NewestState(ClusterState.Empty), copy with { Authority = authority, Tokens = [] });
 
         // No entry holds that state, so the first one must be followed by a snapshot.
         RaftLogOptions options = Alone(files.NewLogPath, NodePorts.Log(address), time) with

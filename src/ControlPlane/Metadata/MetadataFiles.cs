@@ -68,8 +68,8 @@ internal sealed class MetadataFiles(string root)
         return view is { State: not null, Voters: not null } ? view
             : throw new CommandException(ExitCode.BadImage,
                 $"{ViewPath} is damaged",
-                "it is only a copy of the cluster state, which the daemon fetches from another node when it " +
-                "starts");
+                "it is only a copy of the cluster state, which the daemon fetches from another node " +
+                "when it starts");
     }
 
     /// <summary>Reads the cached view; null if there is none, or it is damaged.</summary>

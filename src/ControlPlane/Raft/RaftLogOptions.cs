@@ -106,7 +106,7 @@ internal sealed record RaftLogOptions
     /// </summary>
     public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromMilliseconds(600);
 
-    /// <summary>For tests only: a shorter <see cref="LeastSnapshotInterval"/>.</summary>
+    /// <summary>A shorter <see cref="LeastSnapshotInterval"/>, for a rebuilt log and for tests.</summary>
     internal long? ShortSnapshotInterval { get; init; }
 
     /// <summary>Clock of the waits that are not the library's.</summary>

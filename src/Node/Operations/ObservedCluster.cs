@@ -94,7 +94,7 @@ internal sealed class ObservedCluster
 
     public IReadOnlyList<NvmePort> NvmePorts => field ??= [.. NvmePort.All(State, _known.Addresses)];
 
-    public IEnumerable<ExpiringAccess> ExpiringAccesses => ExpiringAccess.In(State, _known.Now);
+    public IEnumerable<ExpiringAccess> ExpiringAccesses => AccessExpiry.In(State, _known.Now);
 
     /// <summary>The progress of the jobs that the queried nodes carry out.</summary>
     public IEnumerable<JobProgressReport> Jobs =>

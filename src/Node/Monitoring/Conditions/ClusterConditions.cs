@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
 
 namespace Ublk.Node.Monitoring.Conditions;
 
@@ -84,7 +85,7 @@ internal static class ClusterConditions
 
     /// <summary>Accesses that end soon. The leader tells.</summary>
     public static IEnumerable<ConditionObservation> OfAccesses(ClusterState state, DateTimeOffset now) =>
-        ExpiringAccess.In(state, now).Select(access => new ConditionObservation(
+        AccessExpiry.In(state, now).Select(access => new ConditionObservation(
             new Condition("remote-access-expires", access.Name), true, access.Describe()));
 
     /// <summary>A voter tells of its own log.</summary>
