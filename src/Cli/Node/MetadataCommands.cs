@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
 using Ublk.Cli.Help;
 using Ublk.Common;
@@ -102,6 +103,12 @@ internal static class MetadataCommands
             bool isFromCopy = parse.GetValue(s_fromCopy);
             RequireSource(directory, found, isFromCopy);
             MetadataReport report = Report(identity, found);
+            if (isFromCopy && !output.IsJson)
+            {
+                // First, because an interrupted recovery is repeated without the option.
+                TellOfSecrets(output, found.State);
+            }
+
             if (!parse.GetValue(s_yes))
             {
                 Confirm(report);
@@ -109,7 +116,9 @@ internal static class MetadataCommands
 
             if (isFromCopy)
             {
-                AuthorityRecord authority = ClusterAuthority.SucceedLost(found.State, TimeProvider.System);
+                using X509Certificate2 own = directory.LoadCertificate();
+                AuthorityRecord authority =
+                    ClusterAuthority.SucceedLost(found.State, own, TimeProvider.System);
                 await ClusterRecovery.RebuildLogAsync(
                     directory.MetadataPath, found.State, authority, identity.Address, TimeProvider.System);
             }
@@ -117,11 +126,6 @@ internal static class MetadataCommands
             ClusterState state = await ClusterRecovery.RecoverAsync(
                 directory.MetadataPath, identity.Address, TimeProvider.System);
             Tell(output, report, state);
-            if (isFromCopy && !output.IsJson)
-            {
-                TellOfSecrets(output, state);
-            }
-
             return (int)ExitCode.Success;
         });
         return command;
@@ -170,11 +174,11 @@ internal static class MetadataCommands
 
     private static void TellOfSecrets(Output output, ClusterState state)
     {
-        output.Say("The copy had no secrets, so the cluster has a new certificate authority and no join " +
-            "tokens. Start all other nodes within a month, or replace them.");
+        output.Say("A copy has no secrets, so the cluster gets a new certificate authority, and loses its " +
+            "join tokens. All nodes need release 0.5 or later to accept that authority.");
         if (state.Accesses.Count > 0)
         {
-            output.Say("Remote clients do not know that authority. Revoke these accesses, and create them " +
+            output.Say("Remote clients will refuse the nodes. Revoke these accesses, and create them " +
                 $"again: {Phrase.And(state.Accesses.Select(access => access.Name))}.");
         }
 

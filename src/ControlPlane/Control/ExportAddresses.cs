@@ -18,9 +18,10 @@ internal sealed class ExportAddresses(IReadOnlyList<VolumeRecord> volumes)
         !Named(HostChoice.NbdOn(attachment.NbdAddress, from, to), attachment.VhostUser).Any(
             wanted => _taken[to.Id].Any(use => use.Volume != volume && Collide(use.Address, wanted)));
 
-    // A default socket has the name of its volume.
+    // A default socket has the name of its volume, and the kernel finds a free port for port 0.
     private static IEnumerable<string> Named(string? nbd, string? vhostUser) =>
-        new[] { nbd, vhostUser }.OfType<string>().Where(address => address.Length > 0);
+        new[] { nbd, vhostUser }.OfType<string>()
+            .Where(address => address.Length > 0 && !address.EndsWith(":0", StringComparison.Ordinal));
 
     private static bool Collide(string one, string other) => one == other ||
         (HostPort.TryParse(one, out _) && HostPort.TryParse(other, out _) && PortOf(one) == PortOf(other) &&

@@ -44,7 +44,8 @@ internal sealed class StuckHosts(NodeWatch watch, ControlOptions options)
         // An NVMe host and a migration choose the node themselves. Without replicas, no node would do better.
         if (volume is not { Failover: FailoverPolicy.Auto, Sharing: null, Attachment.Nvme: null } ||
             _reported.GetValueOrDefault(host)?.Contains(volume.Name) != true || !watch.IsThere(host, nowMs) ||
-            WriterNeeds.ShortageOf(volume, replica => watch.IsThere(replica.Node, nowMs)) is not null)
+            WriterNeeds.ShortageOf(volume, replica => watch.IsThere(replica.Node, nowMs) &&
+                watch.BeatOf(replica.Node)?.BadDisks?.Contains(replica.Disk) != true) is not null)
         {
             _ = _stuck.Remove(volume.Id);
             return false;

@@ -18,7 +18,8 @@ internal static class BrokenLinks
     /// <summary>The same for the links that lead from some nodes to others, or to themselves.</summary>
     public static IEnumerable<string> Between(IEnumerable<NodeView> nodes, IEnumerable<string> others) => (
         from node in nodes
-        from other in (node.Unreached ?? []).Intersect(others, StringComparer.Ordinal)
+        where node.Unreached is not null
+        from other in node.Unreached!.Intersect(others, StringComparer.Ordinal)
         select string.CompareOrdinal(node.Name, other) < 0
             ? NodeLink.TitleOf(node.Name, other) : NodeLink.TitleOf(other, node.Name))
         .Distinct(StringComparer.Ordinal).Select(link => $"{link} is broken");

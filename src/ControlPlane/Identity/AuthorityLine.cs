@@ -43,10 +43,18 @@ internal static class AuthorityLine
     /// <param name="until">When the token expires.</param>
     public static string KeyForTokens(string line, DateTimeOffset until)
     {
-        X509Certificate2Collection all = CertificatesIn(line);
+        X509Certificate2[] all = Unbroken(line);
         X509Certificate2 oldest =
             all.LastOrDefault(one => one.NotAfter.ToUniversalTime() > until.UtcDateTime) ?? all[0];
         return ClusterAuthority.HashOf(oldest.PublicKey);
+    }
+
+    /// <summary>The current authority, and the former ones from which handovers lead to it.</summary>
+    public static X509Certificate2[] Unbroken(string line)
+    {
+        X509Certificate2Collection all = CertificatesIn(line);
+        return [.. all.Where(
+            one => TrustedIn(line, ClusterAuthority.HashOf(one.PublicKey)).Contains(all[0]))];
     }
 
     /// <summary>All certificates in a text, in its order.</summary>

@@ -70,22 +70,20 @@ internal sealed class ClusterAuthority : IDisposable
     /// <summary>Creates this authority's successor.</summary>
     /// <param name="line">The authorities so far (<see cref="AuthorityLine"/>), with this one.</param>
     /// <returns>The extended line, with the successor's key.</returns>
-    public AuthorityRecord Succeed(ClusterId cluster, string line)
-    {
-        using ClusterAuthority next = Create(cluster, _time);
-        using ECDsa own = _root.GetECDsaPrivateKey()!;
-        return new AuthorityRecord(
-            AuthorityLine.Extend(line, KeyHandover.Sign(own, next.Hash), next.CertificatePem),
-            next.ExportKey());
-    }
+    public AuthorityRecord Succeed(ClusterId cluster, string line) =>
+        SuccessorOf(_root, cluster, line, _time);
 
-    /// <summary>Creates a successor to an authority whose key is lost, and so signs no handover.</summary>
+    /// <summary>
+    /// Creates a successor to an authority whose key is lost. A member signs the handover instead, which
+    /// nodes accept, but remote clients do not.
+    /// </summary>
+    /// <param name="member">Its certificate, with its key.</param>
     /// <returns>The extended line, with the successor's key.</returns>
-    public static AuthorityRecord SucceedLost(ClusterState state, TimeProvider time)
+    public static AuthorityRecord SucceedLost(
+        ClusterState state, X509Certificate2 member, TimeProvider time)
     {
-        using ClusterAuthority next = Create(new ClusterId(HexIds.Parse(state.Cluster)), time);
-        return new AuthorityRecord(
-            AuthorityLine.Extend(state.Authority!.CertificatePem, "", next.CertificatePem), next.ExportKey());
+        var cluster = new ClusterId(HexIds.Parse(state.Cluster));
+        return SuccessorOf(member, cluster, state.Authority!.CertificatePem, time);
     }
 
     /// <summary>Loads an existing authority.</summary>
@@ -178,6 +176,16 @@ internal sealed class ClusterAuthority : IDisposable
     }
 
     public void Dispose() => _root.Dispose();
+
+    private static AuthorityRecord SuccessorOf(
+        X509Certificate2 signer, ClusterId cluster, string line, TimeProvider time)
+    {
+        using ClusterAuthority next = Create(cluster, time);
+        using ECDsa key = signer.GetECDsaPrivateKey()!;
+        return new AuthorityRecord(
+            AuthorityLine.Extend(line, KeyHandover.Sign(key, next.Hash), next.CertificatePem),
+            next.ExportKey());
+    }
 
     private static PublicKey KeyOf(string request)
     {

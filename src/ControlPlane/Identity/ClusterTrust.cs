@@ -46,7 +46,8 @@ internal sealed class ClusterTrust(
     /// <returns>Whether a key or authority was added, so that a refused peer may now be trusted.</returns>
     public bool Hear(string introduction)
     {
-        bool isNew = authorities.Hear(introduction);
+        bool isNew = authorities.Hear(
+            introduction, state().Nodes.Where(node => node.IsMember).SelectMany(node => node.Keys));
         HashSet<string> known = [.. state().Nodes.SelectMany(node => node.Keys), .. _introduced.Keys];
         foreach (KeyHandover handover in KeyHandover.ReadAll(introduction, MaxIntroduced))
         {

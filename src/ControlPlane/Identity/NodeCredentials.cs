@@ -24,6 +24,8 @@ internal sealed class NodeCredentials
     private readonly Func<ClusterState> _state;
     private readonly TimeProvider _time;
     private readonly Lock _changing = new();
+    private readonly TrustedAuthorities _authorities;
+    private (X509Certificate2? Shown, X509Certificate2[]? Issuers, bool IsOrphaned) _judged;
     private volatile SslStreamCertificateContext _shown;
     private volatile string _keptLine;
     private volatile string? _problem;
@@ -38,7 +40,8 @@ internal sealed class NodeCredentials
         _state = state;
         _keptLine = directory.LoadAuthority();
         _shown = Read();
-        Trust = new ClusterTrust(new TrustedAuthorities(() => Line), state, time);
+        _authorities = new TrustedAuthorities(() => Line);
+        Trust = new ClusterTrust(_authorities, state, time);
         Tls = new TlsOptions { Certificate = () => _shown, Trust = Trust, HandshakeLimit = HandshakeLimit };
     }
 
@@ -51,8 +54,24 @@ internal sealed class NodeCredentials
     /// <summary>The validity period of its certificate.</summary>
     public CertificateLife Life => CertificateLife.Of(_shown.TargetCertificate);
 
-    /// <summary>Whether the authority of its certificate was dropped, so that peers refuse it.</summary>
-    public bool IsOrphaned => !Trust.IsIssued(_shown.TargetCertificate, []);
+    /// <summary>Whether its certificate's authority was dropped or lost, or may have been.</summary>
+    public bool IsOrphaned
+    {
+        get
+        {
+            X509Certificate2 shown = _shown.TargetCertificate;
+            X509Certificate2[] issuers = _authorities.Preferred;
+            lock (_changing)
+            {
+                if (!ReferenceEquals(_judged.Shown, shown) || _judged.Issuers != issuers)
+                {
+                    _judged = (shown, issuers, !AuthorityLine.IsIssuedBy(shown, issuers, []));
+                }
+
+                return _judged.IsOrphaned;
+            }
+        }
+    }
 
     /// <summary>A message that says why certificate renewal keeps failing; otherwise null.</summary>
     public string? Problem

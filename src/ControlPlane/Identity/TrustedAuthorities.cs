@@ -12,15 +12,22 @@ namespace Ublk.ControlPlane.Identity;
 internal sealed class TrustedAuthorities(Func<string> line)
 {
     private readonly Lock _hearing = new();
-    private volatile Known _known = new("", []);
+    private volatile Known _known = new("", [], []);
 
     /// <summary>The authorities trusted now.</summary>
     public IEnumerable<X509Certificate2> Now => Read().All;
 
-    /// <summary>Processes an introduction; accepts only handovers signed by trusted authorities.</summary>
+    /// <summary>
+    /// The authorities that a node's own certificate should be from, because all its peers and clients
+    /// accept them; the same object until they change.
+    /// </summary>
+    public X509Certificate2[] Preferred => Read().Preferred;
+
+    /// <summary>Processes an introduction; accepts only handovers signed by trusted keys.</summary>
     /// <param name="introduction">Untrusted PEM text.</param>
+    /// <param name="members">The keys of members, one of which vouches after a recovery from a copy.</param>
     /// <returns>Whether an authority was added.</returns>
-    public bool Hear(string introduction)
+    public bool Hear(string introduction, IEnumerable<string>? members = null)
     {
         lock (_hearing)
         {
@@ -30,10 +37,14 @@ internal sealed class TrustedAuthorities(Func<string> line)
             {
                 X509Certificate2[] fresh =
                 [
-                    .. AuthorityLine.TrustedIn(introduction, keys)
+                    .. AuthorityLine.TrustedIn(introduction, keys.Concat(members ?? []))
                         .Where(one => !keys.Contains(ClusterAuthority.HashOf(one.PublicKey))),
                 ];
-                _known = before with { All = [.. before.All, .. fresh] };
+                if (fresh.Length > 0)
+                {
+                    _known = before with { All = [.. before.All, .. fresh], Preferred = fresh };
+                }
+
                 return fresh.Length > 0;
             }
             catch (CryptographicException)
@@ -50,11 +61,12 @@ internal sealed class TrustedAuthorities(Func<string> line)
         Known known = _known;
         if (known.Line != now)
         {
-            _known = known = new Known(now, [.. AuthorityLine.CertificatesIn(now)]);
+            _known = known =
+                new Known(now, [.. AuthorityLine.CertificatesIn(now)], AuthorityLine.Unbroken(now));
         }
 
         return known;
     }
 
-    private sealed record Known(string Line, X509Certificate2[] All);
+    private sealed record Known(string Line, X509Certificate2[] All, X509Certificate2[] Preferred);
 }

@@ -78,7 +78,8 @@ internal sealed partial class ClusterMetadata
         },
         cancellationToken);
 
-    // Checks membership before starting the log: two replaced voters are a majority of their old set.
+    // Checks membership before starting the log: two replaced voters are a majority of their old set, and so
+    // is an only voter whose cluster was recovered elsewhere.
     private async Task BeginAsync(CancellationToken cancellationToken)
     {
         _files.Tidy();
@@ -89,10 +90,16 @@ internal sealed partial class ClusterMetadata
         }
 
         IReadOnlyList<EndPoint> voters = _files.HasLog ? RaftDirectory.ReadVoters(_files.LogPath) : [];
-        if (voters.Count > 1 && IsAmong(voters) && await IsNoVoterAsync(voters, cancellationToken))
+        if (IsAmong(voters) && await IsNoVoterAsync(voters, cancellationToken))
         {
             _files.RemoveLog();
             return;
+        }
+
+        if (!isFirst && !RaftDirectory.IsComplete(_files.LogPath))
+        {
+            // A new log in an emptied directory would vote without its promises.
+            throw new RaftException(RaftError.Directory, $"files of the log in {_files.LogPath} are missing");
         }
 
         await TakePartAsync(isFirst, cancellationToken);

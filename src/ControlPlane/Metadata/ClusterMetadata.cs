@@ -42,7 +42,7 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
         _files = files;
         _time = options.Time;
         _logger = options.Logger;
-        _kept = files.ReadView();
+        _kept = files.ReadViewIfSound() ?? options.Fetched;
         _newest = new NewestState(_kept?.State ?? ClusterState.Empty, Reach);
         _heard = new Heard(_kept?.Voters ?? [], null);
         Levels = new LevelQuery(

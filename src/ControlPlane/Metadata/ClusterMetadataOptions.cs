@@ -34,6 +34,9 @@ internal sealed record ClusterMetadataOptions
     /// <summary>Whether this node creates a new cluster. Ignored if it already knows a cluster.</summary>
     public bool IsFirst { get; init; }
 
+    /// <summary>What the node starts with if it has no usable saved state; null for nothing.</summary>
+    public MetadataView? Fetched { get; init; }
+
     /// <summary>Node addresses from the join token, in addition to the stored ones.</summary>
     public IReadOnlyList<string> KnownAddresses { get; init; } = [];
 

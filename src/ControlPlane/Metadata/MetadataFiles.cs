@@ -72,14 +72,14 @@ internal sealed class MetadataFiles(string root)
                 "when it starts");
     }
 
-    /// <summary>Reads the cached view; null if there is none, or it is damaged.</summary>
+    /// <summary>Reads the cached view; null if there is none, or it is damaged or unreadable.</summary>
     public MetadataView? ReadViewIfSound()
     {
         try
         {
             return ReadView();
         }
-        catch (CommandException)
+        catch (Exception failure) when (failure is CommandException or IOException)
         {
             return null;
         }

@@ -28,6 +28,7 @@ internal sealed class VoterWatch
     public const long LostLogMs = 3_000;
 
     private readonly Dictionary<string, (LogFault Fault, long SinceMs)> _faults = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (long SinceMs, long LastMs)> _failing = new(StringComparer.Ordinal);
     private readonly HashSet<string> _absent = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> _doubtedUntilMs = new(StringComparer.Ordinal);
     private long _nowMs;
@@ -85,6 +86,9 @@ internal sealed class VoterWatch
         IsAlert = true;
         if (!fault.IsLost)
         {
+            // A log that opens but takes no entry seems to run for a moment after each attempt.
+            bool goesOn = _failing.TryGetValue(address, out var last) && _nowMs - last.LastMs <= PlannedMs;
+            _failing[address] = (goesOn ? last.SinceMs : _nowMs, _nowMs);
             Doubt(address, PlannedMs);
         }
     }
@@ -97,8 +101,9 @@ internal sealed class VoterWatch
         known.Fault.IsLost && _nowMs - known.SinceMs >= LostLogMs;
 
     /// <summary>Whether a voter's log has not run for so long that another node should vote.</summary>
-    public bool IsFailing(string address) =>
-        _faults.TryGetValue(address, out var known) && _nowMs - known.SinceMs >= PlannedMs;
+    public bool IsFailing(string address) => HasFault(address) &&
+        _failing.TryGetValue(address, out var known) && known.LastMs - known.SinceMs >= PlannedMs &&
+        known.LastMs == _nowMs;
 
     /// <summary>Records that a node answered, but could not be added as a voter.</summary>
     /// <param name="hasLeftTwo">Whether the attempt has left the log with two voters.</param>

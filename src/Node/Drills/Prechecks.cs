@@ -97,9 +97,11 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
             yield return Check("coordinator", "the fault spares the coordinator",
                 Unless(Target.Name != facts.View.Node,
                     $"node {Target.Name} cannot watch its own fault: give this command on another node"));
+            NodeView[] left = [.. nodes.Where(node => node.Votes() && node.Id != Target.Id)];
             yield return Check("voters", "the metadata keeps its majority",
-                Unless(!Target.IsVoter || nodes.Count(node => node.IsVoter) >= 3,
-                    $"the metadata would stop without node {Target.Name}: it needs three voters"));
+                Unless(!Target.IsVoter || BrokenLinks.LeaveMajority(left, VoterPlan.Three),
+                    $"the metadata would stop without node {Target.Name}: it needs three voters that work " +
+                    "and reach each other"));
         }
     }
 

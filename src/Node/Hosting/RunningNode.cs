@@ -201,11 +201,11 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         if (time.GetUtcNow() >= credentials.Life.EndsAt &&
             await new ExpiredCertificateRenewal(directory, credentials, peers).TryAsync(files))
         {
-            before = files.ReadView() ?? before;
+            before = files.ReadViewIfSound() ?? before;
         }
 
         arrival.Announce(before);
-        metadata = await StartMetadataAsync(directory, settings, credentials, peers, time, log);
+        metadata = await StartMetadataAsync(directory, settings, credentials, peers, before, time, log);
         NodeLives lives = NodeLives.Begin(directory);
         bool isWitness = metadata.State.Node(identity.Node) is { IsWitness: true };
         var disks = new NodeDisks(directory, Known, settings.Pacing == OnOff.On, time)
@@ -320,7 +320,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
 
     private static async Task<ClusterMetadata> StartMetadataAsync(
         NodeDirectory directory, NodeSettings settings, NodeCredentials credentials, PeerClients peers,
-        TimeProvider time, ILogger log)
+        MetadataView? known, TimeProvider time, ILogger log)
     {
         string address = directory.Identity!.Address;
         string current = peers.Addresses.Of(directory.Identity.Node, address).Address;
@@ -335,6 +335,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
                 Tls = credentials.Tls,
                 KeepLevel = directory.KeepLevel,
                 IsFirst = first is not null,
+                Fetched = known,
                 Time = time,
                 Logger = log,
             },

@@ -24,7 +24,7 @@ internal sealed class ExpiredCertificateRenewal(
     public async Task<bool> TryAsync(MetadataFiles files)
     {
         NodeIdentity self = directory.Identity!;
-        MetadataView? known = files.ReadView();
+        MetadataView? known = files.ReadViewIfSound();
         string[] others =
         [
             .. (known?.Voters ?? [])

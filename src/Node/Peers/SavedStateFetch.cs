@@ -32,7 +32,15 @@ internal sealed class SavedStateFetch(NodeDirectory directory, TimeProvider time
         _ = Directory.CreateDirectory(directory.MetadataPath);
         if (await FetchAsync(seeds) is { } fetched)
         {
-            _files.WriteView(fetched);
+            try
+            {
+                _files.WriteView(fetched);
+            }
+            catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+            {
+                // The node runs with it all the same, and saves the next state if it can.
+            }
+
             return fetched;
         }
 
@@ -44,7 +52,6 @@ internal sealed class SavedStateFetch(NodeDirectory directory, TimeProvider time
                 "start the daemon of another node; if its address is new, name it with --peers");
         }
 
-        File.Delete(_files.ViewPath);
         return null;
     }
 

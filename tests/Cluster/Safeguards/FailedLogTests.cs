@@ -11,7 +11,7 @@ namespace Ublk.Tests.Cluster.Safeguards;
 public sealed class FailedLogTests
 {
     [Fact]
-    public async Task TheLeaderRepairsADamagedAndAMissingLog()
+    public async Task TheLeaderRepairsADamagedAndAnEmptiedLog()
     {
         await using TestCluster cluster = await TestCluster.StartAsync();
         await cluster.GuardAsync(async () =>
@@ -24,7 +24,11 @@ public sealed class FailedLogTests
             await UntilRepairedAsync(gamma);
 
             await TestCluster.UntilInSyncAsync(alpha, "db");
-            await RestartAsync(beta, () => Directory.Delete(LogOf(beta), recursive: true));
+            await RestartAsync(beta, () =>
+            {
+                Directory.Delete(LogOf(beta), recursive: true);
+                _ = Directory.CreateDirectory(LogOf(beta));
+            });
             await UntilRepairedAsync(beta);
             await load.FinishAsync();
             await cluster.DetachAndCompareAsync(alpha, "db");
@@ -87,12 +91,15 @@ public sealed class FailedLogTests
             await load.GoOnAsync(200);
             string advice = Regex.Match((await other.DoAsync("status")).Output, "qublk (metadata .*)")
                 .Groups[1].Value;
-            await voter.TerminateAsync();
+            await Task.WhenAll(voter.TerminateAsync(), other.TerminateAsync());
             (await voter.AskAsync("metadata", "recover", "--data", voter.Data, "--yes")).Refused(7, advice);
             await voter.DoAsync([.. advice.Split(' '), "--yes"]);
             (await voter.AskAsync([.. advice.Split(' '), "--yes"])).Refused(2, "without --from-copy");
             Assert.True(File.Exists($"{LogOf(voter)}.old-1/log/data/0"));
             await voter.StartAsync();
+            await voter.UntilLoggedAsync("has a new certificate");
+            await other.StartAsync();
+            await other.UntilLoggedAsync("has a new certificate");
             await UntilChangedAsync(other);
 
             // New voters get a state that no entry of the log has made.
@@ -105,6 +112,24 @@ public sealed class FailedLogTests
             await UntilChangedAsync(third);
             await third.DoAsync("node", "rotate", other.Name);
             Assert.NotNull(await third.VolumeAsync("db"));
+        });
+    }
+
+    [Fact]
+    public async Task AnOnlyVoterThatReturnsFollowsTheRecoveredNode()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2);
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode voter, TestNode other) = (cluster.Alpha, cluster.Beta);
+            await Task.WhenAll(voter.TerminateAsync(), other.TerminateAsync());
+            await other.DoAsync("metadata", "recover", "--from-copy", "--data", other.Data, "--yes");
+            await other.StartAsync();
+            await other.UntilLoggedAsync("has a new certificate");
+            await voter.StartAsync();
+            Assert.False(Directory.Exists(LogOf(voter)));
+            await UntilChangedAsync(voter);
+            Assert.Equal(other.Name, (await voter.StatusAsync()).GetProperty("leader").GetString());
         });
     }
 

@@ -1,5 +1,4 @@
 using System.Text.Json;
-using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Testing;
 using Xunit;
@@ -186,8 +185,8 @@ public sealed class ClusterMetadataTests
         await Wait.UntilAsync(() => !Directory.Exists(node.LogPath), "it has its log still");
         await node.StopAsync();
         await File.WriteAllTextAsync(Path.Combine(node.Root, "cluster.json"), "{");
-        CommandException refused = await Assert.ThrowsAsync<CommandException>(() => node.StartAsync());
-        Assert.Contains("cluster.json is damaged", refused.Message, StringComparison.Ordinal);
+        await node.StartAsync();
+        await Wait.UntilAsync(() => new MetadataFiles(node.Root).ReadViewIfSound() is not null);
     }
 
     [Fact]
