@@ -36,7 +36,9 @@ internal sealed partial class ClusterMetadata
             if (IsVoter)
             {
                 await PauseAsync(s_voterPeriod, ending);
-                rounds = Leader is null ? rounds + 1 : 0;
+
+                // An only voter always leads, also if the cluster was recovered elsewhere while it was away.
+                rounds = Leader is null || Voters.Count == 1 ? rounds + 1 : 0;
                 if (rounds > 1)
                 {
                     ListenToVoters(ending);
@@ -105,7 +107,10 @@ internal sealed partial class ClusterMetadata
         }
         catch (MetadataException stays)
         {
-            _logger.NoLeader(stays.Message);
+            if (Leader is null)
+            {
+                _logger.NoLeader(stays.Message);
+            }
         }
     }
 

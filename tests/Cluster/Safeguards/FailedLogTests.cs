@@ -127,7 +127,7 @@ public sealed class FailedLogTests
             await other.StartAsync();
             await other.UntilLoggedAsync("has a new certificate");
             await voter.StartAsync();
-            Assert.False(Directory.Exists(LogOf(voter)));
+            await Wait.UntilAsync(() => !Directory.Exists(LogOf(voter)), "it keeps its old log");
             await UntilChangedAsync(voter);
             Assert.Equal(other.Name, (await voter.StatusAsync()).GetProperty("leader").GetString());
         });
