@@ -170,6 +170,15 @@ internal static class ClusterRequests
         }
     }
 
+    /// <summary>Refuses a request whose work the stop of this daemon has cancelled.</summary>
+    public static void ThrowIfStopping(this ClusterAccess cluster, CancellationToken ending)
+    {
+        if (ending.IsCancellationRequested)
+        {
+            throw new CommandException(ExitCode.TimedOut, $"node {cluster.Node.Identity.Name} is stopping");
+        }
+    }
+
     /// <summary>Returns a volume whose contents can be used.</summary>
     /// <exception cref="CommandException">They cannot.</exception>
     public static VolumeRecord Filled(this VolumeRecord volume) => volume.Unavailability is { } why

@@ -38,6 +38,7 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
             Task run = own.Run ?? Task.Delay(s_answerLimit / 10, time, ended);
             await run.WaitAsync(s_answerLimit, time, ended)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cluster.ThrowIfStopping(ending);
             if (run.IsCompleted)
             {
                 own.Run = null;

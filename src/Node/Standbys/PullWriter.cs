@@ -53,6 +53,7 @@ internal sealed class PullWriter(ClusterAccess cluster, TimeProvider time, Cance
 
         await ((Task)run.Work).WaitAsync(s_answerLimit, time, ended)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        cluster.ThrowIfStopping(ending);
         return run.Round != request.Round ? throw Replaced()
             : new PullProgress(run.Work.IsCompleted ? await run.Work : null);
     }
