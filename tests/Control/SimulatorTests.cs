@@ -44,20 +44,42 @@ public sealed class SimulatorTests
     }
 
     [Fact]
+    public async Task ARunThatIsStoppedPrintsItsCount()
+    {
+        using Process run = Start("--seeds", "1000000", "--trace");
+        string? line = "";
+        while (line?.StartsWith("seed 2 has ended", StringComparison.Ordinal) == false)
+        {
+            line = await run.StandardOutput.ReadLineAsync(TestContext.Current.CancellationToken);
+        }
+
+        using Process kill = Process.Start("bash", ["-c", $"kill -TERM {run.Id}"]);
+        string rest = await run.StandardOutput.ReadToEndAsync(TestContext.Current.CancellationToken);
+        await run.WaitForExitAsync(TestContext.Current.CancellationToken);
+        Assert.Matches(@"(?m)^stopped by SIGTERM in seed \d+\n([2-9]|\d\d+) histories, 0 failed; ", rest);
+        Assert.NotEqual(0, run.ExitCode);
+    }
+
+    [Fact]
     public Task ModelNodesKeepTheContract() => RunAsync("--contract");
 
     private static bool Fits(string name, string pattern) =>
         Regex.IsMatch(name, pattern, RegexOptions.None, Regex.InfiniteMatchTimeout);
 
-    private static async Task<string[]> RunAsync(params string[] options)
+    private static Process Start(params string[] options)
     {
         string folder = AppContext.BaseDirectory.Replace(
             "/Control/bin/", "/ControlSim/bin/", StringComparison.Ordinal);
-        using Process process = Process.Start(new ProcessStartInfo(
+        return Process.Start(new ProcessStartInfo(
             "dotnet", [Path.Combine(folder, "Ublk.ControlSim.dll"), .. options])
         {
             RedirectStandardOutput = true, UseShellExecute = false,
         })!;
+    }
+
+    private static async Task<string[]> RunAsync(params string[] options)
+    {
+        using Process process = Start(options);
         string output = await process.StandardOutput.ReadToEndAsync(TestContext.Current.CancellationToken);
         await process.WaitForExitAsync(TestContext.Current.CancellationToken);
         string[] lines = output.TrimEnd().Split('\n');

@@ -10,9 +10,15 @@ internal abstract class Check
         new PatienceCheck(world), new MetadataCheck(world),
         new CopyCheck(world), new NumberCheck(world), new HealthCheck(world), new ProgressCheck(),
         new ContentsCheck(world), new SnapshotCheck(world), new StandbyCheck(world), new NvmeCheck(world),
+        new FailoverCheck(world), new RecoveryCheck(world),
     ];
 
     public virtual void OnRequest(string target)
+    {
+    }
+
+    /// <summary>A node that takes itself for the leader has decided on a command.</summary>
+    public virtual void OnProposed(Daemon daemon, ClusterCommand command)
     {
     }
 

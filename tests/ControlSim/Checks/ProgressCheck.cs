@@ -81,7 +81,11 @@ internal sealed class ProgressCheck : Check
         {
             { Standing: VolumeStanding.Creating } => "stays half created",
             { Standing: VolumeStanding.Deleting } => null,
+            { IsPaused: true } => "stays paused",
             { Sharing: not null } => "stays shared",
+
+            // An operator's takeover would hide that the failover does not come.
+            _ when FailoverCheck.IsDue(cluster, volume) => null,
             { IsChanging: false } when device is { Writer.HasLease: true } => null,
             _ when !HasQuorum(cluster, volume) => "stays without a quorum",
             { Attachment.IsTemporary: false } when device is not { Writer.HasLease: true } =>

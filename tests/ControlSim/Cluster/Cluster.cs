@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Ublk.Node.Snapshots.Storage;
+using Ublk.Replication.State;
 
 namespace Ublk.ControlSim;
 
@@ -69,13 +70,19 @@ internal sealed class Cluster
     /// <summary>Whether some proposals end with an unknown outcome.</summary>
     public bool IsDoubtful { get; set; }
 
+    /// <summary>Whether proposals take seconds, so that a later one may be committed first.</summary>
+    public bool IsSlow { get; set; }
+
+    public ModelKubernetes Kubernetes => field ??= new(this);
+
     /// <summary>By the volumes' IDs.</summary>
     public Dictionary<string, VolumeTruth> Truths { get; } = new(StringComparer.Ordinal);
 
     public IEnumerable<Daemon> Daemons =>
         Hosts.Where(host => host.Id != 0).Select(host => host.Daemon).OfType<Daemon>();
 
-    private bool HasMajority => Voters.Count(voter => voter.IsUp) > Voters.Count / 2;
+    public bool IsMajority(Func<Host, bool> counts) =>
+        Voters.Count(counts) >= QuorumRule.MajorityOf(Voters.Count);
 
     public AdmitNode AdmissionOf(Host host, bool isWitness) => new(
         "token", s_secret, World.Time.GetUtcNow().ToUnixTimeMilliseconds(),
@@ -102,22 +109,34 @@ internal sealed class Cluster
         Elect();
     }
 
-    /// <summary>Restarts all nodes with an older state, and some commands after it.</summary>
-    public void Forget(ClusterState old, IEnumerable<ClusterCommand> commands)
+    /// <summary>
+    /// Ends all daemons, and starts a voter with an older state as the only one, as 'metadata recover' does.
+    /// </summary>
+    /// <param name="isOnlyRestored">Whether the operator has restored its files, and left that out.</param>
+    public void Recover(Host survivor, ClusterState old, bool isOnlyRestored = false)
     {
-        World.Trace?.Invoke($"  log {Name}: returns to revision {old.Revision}");
+        World.Trace?.Invoke($"  log {Name}: returns to revision {old.Revision} on {survivor.Name}");
         Hosts.ForEach(host => host.Kill());
+        _ = Voters.RemoveAll(voter => voter != survivor);
         States.Add(old);
-        foreach (ClusterCommand command in commands.Prepend(
-            new SkipRevisions(old.Revision + SkipRevisions.Farthest)))
+        _ = Commit(new SkipRevisions(old.Revision + SkipRevisions.Farthest));
+        foreach (ClusterCommand stop in isOnlyRestored ? [] : ClusterRecovery.StopsOf(State))
         {
-            _ = Commit(command);
+            _ = Commit(stop);
         }
 
-        Start();
+        Hosts.ForEach(host => host.Saved = State);
+        survivor.Start();
+        Elect();
     }
 
-    public bool IsLedBy(Daemon daemon) => daemon == Leader && daemon.Host.IsUp && HasMajority;
+    public bool IsLedBy(Daemon daemon) => daemon == Leader && MayLead(daemon.Host);
+
+    /// <summary>The leader's host, or a voter that passes requests on to it; null for neither.</summary>
+    public Host? WayToLeader(Host from) => Leader is { Time.IsDead: false } leader && IsLedBy(leader)
+        ? Voters.Prepend(leader.Host)
+            .FirstOrDefault(way => way.IsUp && from.Reaches(way) && way.Reaches(leader.Host))
+        : null;
 
     public void Resign(Daemon daemon)
     {
@@ -210,22 +229,31 @@ internal sealed class Cluster
         Stir();
     }
 
+    private bool MayLead(Host host) => host.IsUp && IsMajority(voter => voter.IsUp && host.Reaches(voter));
+
     private void Elect()
     {
-        if (HasMajority && Voters.FindIndex(voter => voter.IsLost || !voter.IsMember) is >= 0 and int gone &&
-            Hosts.Except(Voters).FirstOrDefault(host => host.IsUp && host.IsMember) is { } next)
+        Host[] spare =
+            Voters.Exists(MayLead) ? [.. Hosts.Except(Voters).Where(host => host.IsUp && host.IsMember)] : [];
+        if (Voters.Count == 1 && spare is [var second, var third, ..])
+        {
+            Voters.AddRange([second, third]);
+        }
+        else if (Voters.FindIndex(voter => voter.IsLost || !voter.IsMember) is >= 0 and int gone &&
+            spare is [var next, ..])
         {
             Voters[gone] = next;
         }
 
         if (Leader is null || Leader.Time.IsDead || !IsLedBy(Leader) || !Voters.Contains(Leader.Host))
         {
-            Leader = HasMajority ? World.Random.Pick(Voters.Where(voter => voter.IsUp)).Daemon : null;
+            Leader = Voters.Exists(MayLead) ? World.Random.Pick(Voters.Where(MayLead)).Daemon : null;
             World.Trace?.Invoke($"  log {Name}: the leader is {Leader?.Host.Name ?? "nobody"}");
         }
 
         foreach (Daemon daemon in Daemons)
         {
+            daemon.VotesSinceMs = Voters.Contains(daemon.Host) ? daemon.VotesSinceMs ?? World.NowMs : null;
             daemon.Time.After(1, daemon.Log.Refresh);
         }
     }

@@ -14,12 +14,17 @@ namespace Ublk.ControlSim;
 /// <summary>One run of a daemon: the real <see cref="ClusterServices"/> on models.</summary>
 internal sealed class Daemon : IClusterHost, IClusterNode
 {
-    private readonly TaskCompletionSource _started = new();
+    // TimeoutStopSec of the unit.
+    private const int StopMs = 60_000;
+
+    private readonly TaskCompletionSource _started = new(), _died = new();
+    private readonly Action _endLoops;
+    private readonly Task _loops;
     private string _tracedNotes = "";
 
     public Daemon(Host host)
     {
-        Host = host;
+        (Host, BeganMs) = (host, host.Cluster.World.NowMs);
         Time = new LocalTime(World.Clock, World.OnDefect);
         var events = new RecentEvents(Time, (kind, subject, text) =>
         {
@@ -32,7 +37,10 @@ internal sealed class Daemon : IClusterHost, IClusterNode
         Log = new ModelLog(this);
         Volumes = new ModelVolumes(this);
         Storage = new ModelStorage(this);
-        World.Watch(new ClusterServices(this, Routes, CancellationToken.None).RunAsync());
+        var ending = new CancellationTokenSource();
+        _endLoops = ending.Cancel;
+        _loops = new ClusterServices(this, Routes, ending.Token).RunAsync();
+        World.Watch(_loops);
     }
 
     public Host Host { get; }
@@ -42,6 +50,14 @@ internal sealed class Daemon : IClusterHost, IClusterNode
     public World World => Cluster.World;
 
     public LocalTime Time { get; }
+
+    public long BeganMs { get; }
+
+    /// <summary>Null until it is told to stop.</summary>
+    public long? StopBeganMs { get; private set; }
+
+    /// <summary>Null while it is no voter.</summary>
+    public long? VotesSinceMs { get; set; }
 
     public ulong Nonce { get; } = HexIds.NextNonce();
 
@@ -106,12 +122,45 @@ internal sealed class Daemon : IClusterHost, IClusterNode
             daemon.Addresses.Merge(contacts);
         }
 
+        // As in NodeArrival.Announce.
+        Heartbeat first = new()
+        {
+            Node = Host.Id, Nonce = 0, HasDevices = false, IsPausing = true, Heard = [], Volumes = [],
+        };
+        foreach (string voter in Log.Voters.Where(voter => voter != Host.Address))
+        {
+            Tell(voter, first);
+        }
+
         Storage.Map(Context.Rpcs);
         Store.Map(Context.Rpcs);
         Volumes.Map(Context.Rpcs);
         if (World.RunsLoops)
         {
             Time.After(World.Random.Next(1, 50), _started.SetResult);
+        }
+    }
+
+    /// <summary>Ends its loops as <see cref="DaemonParts"/> does. It answers until it is killed.</summary>
+    public async Task StopAsync()
+    {
+        if (StopBeganMs is null)
+        {
+            StopBeganMs = World.NowMs;
+            Time.After(0, _endLoops);
+        }
+
+        Task late = Time.DelayAsync(StopMs);
+        Task first = await Task.WhenAny(_loops, _died.Task, late);
+        if (first == late && World.NowMs > World.ConfusedUntilMs)
+        {
+            World.Fail("stop never ends", $"the loops of {Host.Name} go on");
+        }
+
+        if (first == _loops)
+        {
+            World.Check<FailoverCheck>().OnStopped(this, StopBeganMs.Value);
+            await World.Time.DelayAsync(World.Random.Next(10, 300));
         }
     }
 
@@ -123,6 +172,7 @@ internal sealed class Daemon : IClusterHost, IClusterNode
         }
 
         Time.IsDead = true;
+        World.Time.After(0, _died.SetResult);
     }
 
     // Keys are left out. The plan of the join is the product's.
@@ -168,13 +218,13 @@ internal sealed class Daemon : IClusterHost, IClusterNode
 
     public Heartbeat BeatOf(IReadOnlyList<HeldVolume> held, bool isPausing) => new()
     {
-        Node = Host.Id, Nonce = Nonce, HasDevices = true, IsPausing = isPausing, Level = Host.Level,
-        Heard = Control.Heard(), Volumes = held,
+        Node = Host.Id, Nonce = Nonce, HasDevices = Host.HasDevices, IsPausing = isPausing,
+        Level = Host.Level, Heard = Control.Heard(), Volumes = held,
         NvmePaths = Heartbeat.VolumesOf(Volumes.NvmePaths),
         BadDisks = [.. Storage.Disks.Where(disk => disk.State != DiskState.Ok).Select(disk => disk.Name)],
     };
 
-    public Task TellAsync(string voter, Heartbeat beat)
+    public async Task TellAsync(string voter, Heartbeat beat)
     {
         if (World.Trace is { } trace &&
             string.Join(" | ", Work.Notes.Select(note => note.Text)) is var notes &&
@@ -183,12 +233,21 @@ internal sealed class Daemon : IClusterHost, IClusterNode
             trace($"  {Host.Name} plans: {_tracedNotes = notes}");
         }
 
+        // The last heartbeat follows the one before it on its connection.
+        if (StopBeganMs is not null && beat.IsPausing)
+        {
+            await Time.DelayAsync(10);
+        }
+
+        Tell(voter, beat);
+    }
+
+    private void Tell(string voter, Heartbeat beat)
+    {
         if (Cluster.HostAt(voter).Daemon is { Time.IsRunning: true } peer)
         {
             Network.Send(peer, () => peer.Control.Hear(beat));
         }
-
-        return Task.CompletedTask;
     }
 
     // The product logs the exceptions that it does not expect, and goes on.

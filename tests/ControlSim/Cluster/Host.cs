@@ -33,6 +33,12 @@ internal sealed class Host
 
     public bool IsCutOff { get; set; }
 
+    /// <summary>The hosts to which its link is broken, in both directions.</summary>
+    public List<Host> Unreached { get; } = [];
+
+    /// <summary>Whether it has the ublk driver.</summary>
+    public bool HasDevices { get; set; } = true;
+
     /// <summary>Whether no NVMe host can connect to it.</summary>
     public bool IsOutOfReach { get; set; }
 
@@ -48,7 +54,8 @@ internal sealed class Host
 
     public bool IsMember => Cluster.State.Node(Id) is { IsMember: true };
 
-    public bool Reaches(Host other) => other == this || (!IsCutOff && !other.IsCutOff);
+    public bool Reaches(Host other) => other == this ||
+        !(IsCutOff || other.IsCutOff || Unreached.Contains(other) || other.Unreached.Contains(this));
 
     public ModelDisk Disk(string name) => Disks[name == DiskRecord.FirstName ? 0 : 1];
 

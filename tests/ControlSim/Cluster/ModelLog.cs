@@ -5,7 +5,7 @@ namespace Ublk.ControlSim;
 /// <summary>A daemon's way to the log, with the outcomes that <see cref="ClusterMetadata"/> has.</summary>
 internal sealed class ModelLog : INodeMetadata
 {
-    private const int SearchMs = 8000;
+    private const int SearchMs = 8000, SlowMs = 2500;
 
     private readonly Daemon _daemon;
     private readonly Cluster _cluster;
@@ -52,8 +52,12 @@ internal sealed class ModelLog : INodeMetadata
     /// <summary>Hears from the leader, or notices that there is none.</summary>
     public void Refresh()
     {
-        Leader = _daemon.Host.IsCutOff ? null : _cluster.Leader?.Host.Address;
-        if (Leader is not null)
+        // A voter knows only a leader that it hears itself, but takes the state from any voter.
+        Host host = _daemon.Host;
+        Host? leader = host.IsCutOff ? null : _cluster.Leader?.Host;
+        Leader = leader is null || (_cluster.Voters.Contains(host) && !host.Reaches(leader)) ? null
+            : leader.Address;
+        if (leader is not null)
         {
             Voters = [.. _cluster.Voters.Select(voter => voter.Address)];
             Learn(_cluster.State);
@@ -88,13 +92,14 @@ internal sealed class ModelLog : INodeMetadata
 
     public Task<CommandAnswer> ExecuteHereAsync(
         ClusterCommand command, CancellationToken cancellationToken = default) => IsLeader
-        ? ProposeAsync(_daemon.Host, command, cancellationToken)
+        ? ProposeAsync(_daemon.Host, Decided(command), cancellationToken)
         : Task.FromException<CommandAnswer>(NoLeader());
 
     public Task<CommandAnswer> ProposeHereAsync(
         ReadOnlyMemory<byte> command, CancellationToken cancellationToken = default) => IsLeader
         ? SendAsync(
-            _daemon.Host, JsonSerializer.Deserialize(command.Span, MetadataJson.Default.ClusterCommand)!,
+            _daemon.Host,
+            Decided(JsonSerializer.Deserialize(command.Span, MetadataJson.Default.ClusterCommand)!),
             cancellationToken)
         : Task.FromException<CommandAnswer>(NoLeader());
 
@@ -110,6 +115,12 @@ internal sealed class ModelLog : INodeMetadata
     private static MetadataException NoLeader() => new(MetadataError.Unavailable, "there is no leader");
 
     private static MetadataException Unknown() => new(MetadataError.OutcomeUnknown, "the outcome is unknown");
+
+    private ClusterCommand Decided(ClusterCommand command)
+    {
+        _cluster.World.Checks.ForEach(check => check.OnProposed(_daemon, command));
+        return command;
+    }
 
     // The watch of a node that does not vote, at one voter after the other.
     private ClusterState Receive(ClusterState state)
@@ -139,10 +150,9 @@ internal sealed class ModelLog : INodeMetadata
         for (int waitedMs = 0; waitedMs < SearchMs; waitedMs += 500)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            if (_cluster.Leader is { Time.IsDead: false } leader && _cluster.IsLedBy(leader) &&
-                !_daemon.Host.IsCutOff)
+            if (_cluster.WayToLeader(_daemon.Host) is { } way)
             {
-                return leader.Host;
+                return way;
             }
 
             await _daemon.Time.DelayAsync(500);
@@ -164,11 +174,20 @@ internal sealed class ModelLog : INodeMetadata
     private async Task<CommandAnswer> SendAsync(Host to, ClusterCommand command, CancellationToken ended)
     {
         bool Fails() => _cluster.IsDoubtful && _cluster.World.Random.OneIn(5);
+        bool isRelayed = to != _daemon.Host && to != _cluster.Leader?.Host;
+        async Task<(CommandAnswer?, ClusterState)> AnswerAsync(Daemon asked)
+        {
+            if (_cluster.IsSlow)
+            {
+                await asked.Time.DelayAsync(_cluster.World.Random.Next(SlowMs));
+            }
+
+            bool arrives = isRelayed ? _cluster.WayToLeader(to) is not null : _cluster.IsLedBy(asked);
+            return (arrives && !Fails() ? _cluster.Commit(command) : null, _cluster.State);
+        }
+
         (CommandAnswer? answer, ClusterState state) = await _daemon.Network.CallAsync(
-            to, 5000,
-            (leader, _) => Task.FromResult(
-                (_cluster.IsLedBy(leader) && !Fails() ? _cluster.Commit(command) : null, _cluster.State)),
-            _ => Unknown(), ended);
+            to, 5000, (asked, _) => AnswerAsync(asked), _ => Unknown(), ended);
         if (answer is null || Fails())
         {
             throw Unknown();

@@ -57,13 +57,10 @@ internal sealed class NvmeCheck(World world) : Check
         }
     }
 
-    // After more failovers, the pause before the next one is longer than a history.
     public override IEnumerable<Failure> Unsettled(Cluster cluster) =>
         from volume in cluster.State.Volumes
         where volume is { Attachment.Nvme: not null, Failover: not FailoverPolicy.Manual }
-        where volume.Failovers is null ||
-            (volume.Failovers.Count < 4 &&
-                volume.Failovers.LastMs <= world.Time.GetUtcNow().ToUnixTimeMilliseconds())
+        where FailoverCheck.IsPauseShort(world, volume)
         where cluster.HostOf(volume.Attachment!.Node).IsOutOfReach &&
             WriterNeeds.ShortageOf(volume, one => cluster.HostOf(one.Node).IsUp) is null &&
             cluster.State.Nodes.Any(

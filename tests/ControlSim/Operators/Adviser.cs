@@ -45,6 +45,8 @@ internal static partial class Adviser
             ["volume", "unshare", var volume, var from, ..] =>
                 step.CallAsync(VolumeApi.UnshareVolume.For(volume), new(from, isForced)),
             ["volume", "delete", var volume, ..] => step.CallAsync(VolumeApi.DeleteVolume.For(volume)),
+            ["volume", "resolve", var volume, var choice, ..] =>
+                step.CallAsync(VolumeApi.ResolveVolume.For(volume), new(Resumes: choice == "--resume")),
             ["volume", "scrub", var volume, ..] => step.CallAsync(VolumeApi.ScrubVolume.For(volume)),
             ["volume", "add-replica", ..] => VolumeVerbs.AddReplicaAsync(step, new(node, quorum ?? 0)),
             ["volume", "remove-replica", _, var replica, ..] =>
@@ -59,7 +61,7 @@ internal static partial class Adviser
             ["volume", "accept-loss", var volume, ..] when AreOthersLost(step, All("--keep")) =>
                 step.CallAsync(VolumeApi.AcceptLoss.For(volume), new(All("--keep"), All("--is-off"))),
             ["restart", _, "on", "node", var name, ..] =>
-                Fault.Kill.RunAsync(step.Cluster.Hosts.FindLast(host => host.Name == name)!.Disks[0], 500),
+                Fault.Stop.RunAsync(step.Cluster.Hosts.FindLast(host => host.Name == name)!.Disks[0], 500),
             ["job", "cancel", var job]
                 when step.State.Jobs.Any(one => $"{one.Id}" == job && !one.IsUnasked) =>
                 step.CallAsync(ClusterApi.CancelJob.For(job)),

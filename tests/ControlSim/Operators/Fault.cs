@@ -9,9 +9,25 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
         return disk.Host.Start;
     });
 
+    public static Fault Stop { get; } = Kill with
+    {
+        Name = "stop", PrepareAsync = disk => disk.Host.Daemon?.StopAsync() ?? Task.CompletedTask,
+    };
+
+    public static Fault Link { get; } = new("break a link", disk =>
+    {
+        Host other = PartnerOf(disk.Host);
+        disk.Host.Unreached.Add(other);
+        return () => disk.Host.Unreached.Remove(other);
+    }) { Delays = true };
+
+    public static Fault SlowLog { get; } =
+        Switch("slow log", (disk, isOn) => disk.Host.Cluster.IsSlow = isOn) with { Delays = true };
+
     public static Fault[] All { get; } =
     [
         Kill,
+        Stop,
         new("freeze", disk =>
         {
             LocalTime? time = disk.Host.Daemon?.Time;
@@ -41,6 +57,9 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
     /// <summary>Whether it can make a node act on old news.</summary>
     public bool Delays { get; init; }
 
+    /// <summary>What leads up to the strike.</summary>
+    public Func<ModelDisk, Task> PrepareAsync { get; init; } = _ => Task.CompletedTask;
+
     public static Fault Named(string name) => All.Single(one => one.Name == name);
 
     /// <summary>For a profile in which some faults are to be more frequent than all others.</summary>
@@ -66,9 +85,18 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
             random.Pick(replicas.Select(cluster.DiskOf).Append(cluster.Hosts[0].Disks[0]))));
     }
 
+    /// <summary>Runs it for a verb. The wait until all is settled begins only after it.</summary>
+    public async Task RunCountedAsync(ModelDisk target, int lastsMs)
+    {
+        WorldOf(target).Faults++;
+        await RunAsync(target, lastsMs);
+        WorldOf(target).Faults--;
+    }
+
     public async Task RunAsync(ModelDisk target, int lastsMs)
     {
         (Cluster cluster, World world) = (target.Host.Cluster, WorldOf(target));
+        await PrepareAsync(target);
         if (Delays)
         {
             world.ConfusedSinceMs = world.NowMs < world.ConfusedUntilMs ? world.ConfusedSinceMs : world.NowMs;
@@ -93,6 +121,16 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
 
     private static World WorldOf(ModelDisk disk) => disk.Host.Cluster.World;
 
+    // Mostly the leader, on whose links the most depends.
+    private static Host PartnerOf(Host host)
+    {
+        (Cluster cluster, Random random) = (host.Cluster, host.Cluster.World.Random);
+        Host other = cluster.Leader?.Host is { } leader && leader != host && !random.OneIn(3) ? leader
+            : random.Pick(cluster.Hosts.Where(one => one != host));
+        cluster.World.Trace?.Invoke($"  {host.Name} does not reach {other.Name}");
+        return other;
+    }
+
     private static Fault Switch(string name, Action<ModelDisk, bool> set) => new(name, disk =>
     {
         set(disk, true);
@@ -109,7 +147,8 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
         return null;
     }
 
-    // The loss of a majority, or of a voter of release 0.1, leaves work that the model of the log cannot do.
+    // The loss of a majority needs a recovery, which is a verb. The model of the log cannot replace a voter
+    // of release 0.1.
     private static Action? LoseNode(ModelDisk disk)
     {
         Cluster cluster = disk.Host.Cluster;

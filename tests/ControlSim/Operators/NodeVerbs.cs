@@ -149,7 +149,7 @@ internal static class NodeVerbs
             state =>
                 !state.Volumes.Any(one => VolumeVerbs.IsUsed(one) && one.Attachment!.Node == step.Node.Id));
         await step.World.Time.DelayAsync(100);
-        await Fault.Kill.RunAsync(step.Cluster.HostOf(step.Node.Id).Disks[0], step.Random.Next(20_000));
+        await Fault.Stop.RunAsync(step.Cluster.HostOf(step.Node.Id).Disks[0], step.Random.Next(20_000));
         _ = await step.CallAsync(NodeApi.EndMaintenance.For(step.Node.Name));
     }
 

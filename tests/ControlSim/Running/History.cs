@@ -32,7 +32,10 @@ internal sealed class History(World world, Profile profile)
     {
         await PrepareAsync();
         Verb[] verbs =
-            [.. SomeOf(profile.Verbs, 2, 10).SelectMany(one => Enumerable.Repeat(one, one.Weight))];
+        [
+            .. SomeOf(profile.Verbs, 2, 10).Concat(SomeOf(profile.OwnVerbs, 1, 4))
+                .SelectMany(one => Enumerable.Repeat(one, one.Weight)),
+        ];
         Fault[] faults = SomeOf([.. Fault.All, .. profile.Faults], 1, 4);
         int calm = _random.Pick([1, 2, 2, 4]);
         for (int left = profile.IsStormy ? 4 : _random.Next(4, 13); left > 0; left--)
@@ -58,7 +61,8 @@ internal sealed class History(World world, Profile profile)
         await SettleAsync();
         if (profile.MayForget && _random.OneIn(2))
         {
-            _ = await StepIn(_random.Pick(world.Clusters)).TryAsync(RecoveryCheck.PlayAsync);
+            Step step = StepIn(_random.Pick(world.Clusters));
+            _ = await step.TryAsync(world.Check<RecoveryCheck>().ForgetMuchAsync);
         }
 
         world.Clock.Stop();
@@ -74,7 +78,8 @@ internal sealed class History(World world, Profile profile)
         for (int number = 0; number < profile.Clusters; number++)
         {
             int nodes = profile.Clusters > 1 ? 3 : _random.Next(3, 6);
-            var made = new Cluster(world, $"{(char)('a' + number)}", nodes, hasWitness: _random.OneIn(8));
+            bool hasWitness = _random.OneIn(profile.WitnessOneIn);
+            var made = new Cluster(world, $"{(char)('a' + number)}", nodes, hasWitness);
             if (_random.OneIn(10))
             {
                 _random.Pick(made.Hosts).Level =

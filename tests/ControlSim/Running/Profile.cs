@@ -44,15 +44,34 @@ internal sealed record Profile(string Name, Verb[] Verbs)
         {
             PrepareAsync = NvmeVerbs.PrepareAsync, Faults = NvmeVerbs.Faults, Subject = "Nvme",
         },
+        new("failovers", [.. VolumeVerbs.Attachments, .. FailoverVerbs.All])
+        {
+            OwnVerbs = FailoverVerbs.All, PrepareAsync = FailoverVerbs.PrepareAsync,
+            Faults = FailoverVerbs.Faults, Subject = "Failovers", WitnessOneIn = 3,
+        },
+        new("drains", [.. VolumeVerbs.Replicas, .. VolumeVerbs.Attachments, .. SnapshotVerbs.All])
+        {
+            OwnVerbs = DrainVerbs.All, PrepareAsync = SnapshotVerbs.PrepareAsync, Subject = "Drains",
+        },
+        new("recovery", [.. VolumeVerbs.Replicas, .. VolumeVerbs.Attachments, .. SnapshotVerbs.All])
+        {
+            OwnVerbs = RecoveryVerbs.All, PrepareAsync = SnapshotVerbs.PrepareAsync, Subject = "Recovery",
+        },
     ];
 
     /// <summary>The mistakes in the edits of this name are searched for in its histories.</summary>
     public string Subject { get; init; } = "Replicas";
 
-    /// <summary>Whether some of its histories end with a <see cref="RecoveryCheck"/>.</summary>
+    /// <summary>Whether some of its histories end with <see cref="RecoveryCheck.ForgetMuchAsync"/>.</summary>
     public bool MayForget => Subject is "Snapshots" or "Standbys";
 
+    /// <summary>The verbs that it is about. Each of its histories has some of them.</summary>
+    public Verb[] OwnVerbs { get; init; } = [];
+
     public int Clusters { get; init; } = 1;
+
+    /// <summary>One in so many of its clusters has a witness.</summary>
+    public int WitnessOneIn { get; init; } = 8;
 
     /// <summary>Whether it has few commands, and long faults that come in pairs.</summary>
     public bool IsStormy { get; init; }

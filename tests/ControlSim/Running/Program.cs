@@ -9,7 +9,7 @@ internal sealed class Program(string[] args)
 {
     private const int TracesOfCheck = 20;
 
-    private static double UsedSeconds => Environment.CpuUsage.TotalTime.TotalSeconds;
+    private static double UsedSeconds => Tally.UsedSeconds;
 
     private Action<string>? Print =>
         args.Contains("--seed") || args.Contains("--trace") ? Console.WriteLine : null;
@@ -49,7 +49,10 @@ internal sealed class Program(string[] args)
         .Where(one => one.GetMethod is { IsStatic: true } && one.PropertyType.IsSubclassOf(typeof(Endpoint)))
         .Select(one => (Endpoint)one.GetValue(null)!).Where(route => route.Method != "GET")
         .Select(route => route.Name).Append(SnapshotCheck.Expiry).Concat(MetadataCheck.Paths)
-        .Union(Profile.All.SelectMany(one => one.Verbs).Select(verb => verb.Name), StringComparer.Ordinal);
+        .Concat(FailoverCheck.Paths).Append(DrainCheck.Judged)
+        .Union(
+            Profile.All.SelectMany(one => one.Verbs.Concat(one.OwnVerbs)).Select(verb => verb.Name),
+            StringComparer.Ordinal);
 
     private string? Text(string option) => args.SkipWhile(word => word != option).ElementAtOrDefault(1);
 
@@ -110,46 +113,23 @@ internal sealed class Program(string[] args)
 
     private async Task<bool> RunBatchAsync()
     {
-        List<(int Seed, string Check, string Text)> failures = [];
-        var reached = new Dictionary<string, int>(StringComparer.Ordinal);
-        (int count, long virtualMs) = (0, 0);
+        using var tally = new Tally(args.Contains("--coverage") ? Reachable() : []);
         foreach (int seed in Seeds(Number("--seconds")))
         {
+            tally.Seed = seed;
             Print?.Invoke($"seed {seed}, profile {History.ProfileOf(seed).Name}");
             World world = await History.RunAsync(seed, Print);
+            tally.Add(world);
             Print?.Invoke($"seed {seed} has ended after {world.Clock.Events} events");
-            (count, virtualMs) = (count + 1, virtualMs + world.NowMs);
-            foreach (string name in world.Reached)
+            if (world.Failure is { } failure && Text("--traces") is { } path &&
+                tally.FailuresOf(failure.Check) <= TracesOfCheck)
             {
-                reached[name] = reached.GetValueOrDefault(name) + 1;
-            }
-
-            if (world.Failure is var (check, text))
-            {
-                failures.Add((seed, check, text));
-                if (Text("--traces") is { } path &&
-                    failures.Count(one => one.Check == check) <= TracesOfCheck)
-                {
-                    await using var file = new StreamWriter($"{Directory.CreateDirectory(path)}/{seed}");
-                    _ = await History.RunAsync(seed, file.WriteLine);
-                }
+                await using var file = new StreamWriter($"{Directory.CreateDirectory(path)}/{seed}");
+                _ = await History.RunAsync(seed, file.WriteLine);
             }
         }
 
-        foreach (string name in args.Contains("--coverage") ? Reachable() : [])
-        {
-            Console.WriteLine($"{reached.GetValueOrDefault(name),7} {name}");
-        }
-
-        foreach (var same in failures.GroupBy(one => one.Check, StringComparer.Ordinal))
-        {
-            Console.WriteLine($"{same.Key}: {same.Count()} times, with the seeds " +
-                string.Join(' ', same.Take(8).Select(one => one.Seed)));
-            Console.WriteLine($"  eng/sim --control --seed {same.First().Seed}  # {same.First().Text}");
-        }
-
-        Console.WriteLine($"{count} histories, {failures.Count} failed; each simulated " +
-            $"{virtualMs / 1000.0 / count:F0} s in {1000 * UsedSeconds / count:F1} ms of processor time");
-        return failures.Count == 0;
+        tally.Print(stop: null);
+        return tally.IsClean;
     }
 }

@@ -11,6 +11,7 @@ internal sealed class ContentsCheck(World world) : Check
     private readonly Dictionary<string, Contents> _cuts = new(StringComparer.Ordinal);
     private readonly Dictionary<SnapshotKey, ModelImage> _snapshots = [];
     private readonly HashSet<string> _unflushed = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _keptAsItIs = new(StringComparer.Ordinal);
     private readonly List<ModelImage> _images = [];
     private readonly Dictionary<string, long> _writtenAtMs = new(StringComparer.Ordinal);
     private int _disturbances = world.Random.Next(8);
@@ -53,6 +54,7 @@ internal sealed class ContentsCheck(World world) : Check
 
     public override void OnCut(ModelImage cut)
     {
+        AdoptIfKept(cut.Disk.Host.Cluster, cut.Replica.Name.Volume);
         _cuts[cut.Mark] = cut.Contents;
         _images.Add(cut);
 
@@ -150,6 +152,9 @@ internal sealed class ContentsCheck(World world) : Check
                 _snapshots[restore.Source].Contents != Of(now.Id):
                 world.Fail("wrong point", $"{restore.Title} is not the last point, {Of(now.Id)}");
                 break;
+            case ResolveVolumes { Keeps: true } when old.IsPaused:
+                _ = _keptAsItIs.Add(now.Id);
+                break;
             case AcceptLoss when now.Unavailability is null:
                 OnLoss(cluster, now);
                 break;
@@ -182,8 +187,18 @@ internal sealed class ContentsCheck(World world) : Check
         }
     }
 
+    // The operator is warned that it may be partly written. What a clone holds is known once it has a writer.
+    private void AdoptIfKept(Cluster cluster, string volume)
+    {
+        if (cluster.Truths[volume] is { IsOpen: false, Stamps: var stamps } && _keptAsItIs.Remove(volume))
+        {
+            Add(volume, Contents.Of(stamps));
+        }
+    }
+
     private void RequireWhole(Cluster cluster, VolumeRecord volume)
     {
+        AdoptIfKept(cluster, volume.Id);
         if (cluster.Truths[volume.Id] is { IsOpen: false, Stamps: var stamps } &&
             Contents.Of(stamps) != Of(volume.Id))
         {

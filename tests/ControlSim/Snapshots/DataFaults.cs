@@ -79,12 +79,8 @@ internal static class DataFaults
         await StrikeAsync(step, stranding, step.Random.Pick(disks));
     }
 
-    private static async Task StrikeAsync(Step step, Fault fault, ModelDisk disk)
-    {
-        step.World.Faults++;
-        await fault.RunAsync(disk, step.Random.Next(4000, 12_000));
-        step.World.Faults--;
-    }
+    private static Task StrikeAsync(Step step, Fault fault, ModelDisk disk) =>
+        fault.RunCountedAsync(disk, step.Random.Next(4000, 12_000));
 
     // Equal disks fill together: to where snapshots are dropped, or to where the daemon's writes are refused.
     private static Action Crowd(Cluster cluster, int leastBytes)

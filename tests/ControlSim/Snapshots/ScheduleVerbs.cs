@@ -62,9 +62,8 @@ internal static class ScheduleVerbs
             time?.OffsetMs = (5000 * 24 * HourMs) - (world.NowMs * 24 * HourMs / 1000);
             return () => time?.OffsetMs = 0;
         });
-        world.Faults++;
-        await leap.RunAsync((step.Cluster.Leader?.Host ?? step.Cluster.Hosts[0]).Disks[0], lastsMs: 12_000);
-        world.Faults--;
+        Host leader = step.Cluster.Leader?.Host ?? step.Cluster.Hosts[0];
+        await leap.RunCountedAsync(leader.Disks[0], lastsMs: 12_000);
     }
 
     private static async Task ScheduleBackupsAsync(Step step)

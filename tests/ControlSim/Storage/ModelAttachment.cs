@@ -186,11 +186,15 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
             return NvmeRules.Restart(Volume, daemon.Host.Id, daemon.Nonce, Volume.Epoch, fences: true);
         }
 
-        if (Writer is null or { Stage: PrimaryStage.Failed } ||
+        // After a recovery, replicas may have promised epochs that the metadata has forgotten.
+        ulong forgotten = Writer?.Promised > daemon.Cluster.State.VolumeWithId(Id)?.Epoch &&
+            !Volume.MayBeOverwritten() ? Writer!.Promised : 0;
+        if (Writer is null or { Stage: PrimaryStage.Failed } || forgotten > 0 ||
             (Namespace is not null && Volume.Nvme!.Epoch < Writer.Epoch))
         {
             NvmeOrder? order = request.Nvme is { } nvme ? new(nvme.Host) { Serves = Namespace } : null;
-            return CommandOf(daemon, Volume, request with { TakesOver = Writer is null, Nvme = order });
+            return CommandOf(daemon, Volume, request with { TakesOver = Writer is null, Nvme = order })
+                with { Above = forgotten };
         }
 
         return Writer.NextCommand(mayYield: _waiting == 0);

@@ -199,7 +199,7 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
             DiskProblem =
                 disks.All(disk => disk.Problem is not null) ? disks.FirstOrDefault()?.Problem : null,
             CertificateExpiresAt = daemon.Time.GetUtcNow().AddDays(90),
-            HasDevices = true, DecidesRemovals = true, NvmePaths = daemon.Volumes.NvmePaths,
+            HasDevices = Host.HasDevices, DecidesRemovals = true, NvmePaths = daemon.Volumes.NvmePaths,
             Control = daemon.Control.Notes,
             BrokenLinks = daemon.Control.BrokenLinks,
             Attachments = [.. daemon.Volumes.All.Where(one => only is null || one.Id == only.Volume)

@@ -114,6 +114,11 @@ internal sealed class ModelVolumes(Daemon daemon)
                 ExitCode.Busy, $"volume {request.Volume} is attached here with different options");
         }
 
+        if (request.IsDevice && !daemon.Host.HasDevices)
+        {
+            throw new CommandException(ExitCode.Unsupported, $"node {daemon.Host.Name} has no ublk driver");
+        }
+
         VolumeRecord volume = AttachmentRules.Check(
             state, request.IsShare ? request with { TakesOver = true } : request,
             new NodeId(Node), daemon.Nonce);

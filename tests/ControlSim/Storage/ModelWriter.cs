@@ -28,6 +28,9 @@ internal sealed class ModelWriter(ModelAttachment attachment, ulong epoch)
 
     public ConfigurationRecord InForce { get; private set; } = attachment.Volume.Configuration;
 
+    /// <summary>The highest epoch that one of its replicas has promised.</summary>
+    public ulong Promised { get; private set; }
+
     public bool IsSettled => Stage == PrimaryStage.Serving && HasQuorum(InForce, IsWhole);
 
     /// <summary>The replicas that it reached at its last look.</summary>
@@ -216,6 +219,7 @@ internal sealed class ModelWriter(ModelAttachment attachment, ulong epoch)
                 reached.Add(replica!);
                 Stage = replica!.Promised > epoch ? PrimaryStage.Ended : Stage;
                 replica.Promised = Math.Max(replica.Promised, epoch);
+                Promised = Math.Max(Promised, replica.Promised);
             }
         }
 

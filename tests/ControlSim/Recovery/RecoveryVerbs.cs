@@ -1,0 +1,42 @@
+namespace Ublk.ControlSim;
+
+/// <summary>The loss of the metadata's majority in the middle of a history, and its recovery.</summary>
+internal static class RecoveryVerbs
+{
+    public static Verb[] All { get; } =
+    [
+        new("metadata recover", 2, RecoverAsync),
+        new("metadata recover during a rollback", 2, step =>
+            step.InterruptAsync(SnapshotVerbs.RollBackAsync, RecoverAsync)),
+        new("metadata recover during a copy", 2, step => step.InterruptAsync(CopyAsync, RecoverAsync)),
+    ];
+
+    /// <summary>Where an operator may recover. A pause needs today's release everywhere.</summary>
+    public static IEnumerable<Host> SurvivorsIn(Cluster cluster) =>
+        cluster.Voters.Where(voter => voter is { IsLost: false, IsMember: true } && !cluster.HasOlderNode);
+
+    private static Task CopyAsync(Step step) =>
+        VolumeVerbs.ReplaceReplicaAsync(step, step.Random.Pick(step.Volume.Replicas).Id, node: null);
+
+    // The power fails. The other voters lose their logs, or all that they have.
+    private static Task RecoverAsync(Step step)
+    {
+        Cluster cluster = step.Cluster;
+        Host survivor = step.Random.Pick(SurvivorsIn(cluster));
+        var loss = new Fault("loss of the majority", _ =>
+        {
+            foreach (Host voter in cluster.Voters.Where(one => one != survivor && step.Random.OneIn(3) &&
+                Fault.LeavesACopy(cluster, disk => disk.Host == one)))
+            {
+                voter.Lose();
+            }
+
+            RecoveryCheck check = step.World.Check<RecoveryCheck>();
+            ClusterState old = cluster.States[^(step.Random.Next(check.Forgettable + 1) + 1)];
+            check.GuardRestoresIn(old);
+            cluster.Recover(survivor, old);
+            return () => cluster.Hosts.ForEach(host => host.Start());
+        });
+        return loss.RunCountedAsync(survivor.Disks[0], step.Random.Next(3000));
+    }
+}
