@@ -32,6 +32,7 @@ internal sealed class HealthCheck(World world) : Check
             world.Trace?.Invoke($"  {finding.Code}: {finding.Text} [{finding.Command}]");
         }
 
+        // Another volume may have taken the name, and a fault may have delayed the reports.
         if (told.Volume.Id != step.Volume.Id || world.NowMs < world.ConfusedUntilMs)
         {
             return told;

@@ -22,6 +22,8 @@ internal sealed class NumberCheck(World world) : Check
         foreach (VolumeRecord volume in cluster.State.Volumes)
         {
             int count = volume.WholeGroup.Replicas.Count;
+
+            // An operator chooses the number of a new volume, and the replicas that outlive a loss.
             if (!_asked.ContainsKey(volume.Id) || (command as AcceptLoss)?.Volume == volume.Name)
             {
                 Allow(volume, count);

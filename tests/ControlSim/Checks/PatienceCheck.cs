@@ -3,6 +3,7 @@ namespace Ublk.ControlSim;
 /// <summary>The cluster rebuilds no replica before the time 'rebuild', or during its maintenance.</summary>
 internal sealed class PatienceCheck(World world) : Check
 {
+    // Silence counts from the last heartbeat, and a decision may be under way when a maintenance begins.
     private const int SlackMs = 3000;
 
     private readonly Dictionary<MaintenanceRecord, long> _maintainedAtMs = [];

@@ -86,6 +86,8 @@ internal sealed class ProgressCheck : Check
 
             // An operator's takeover would hide that the failover does not come.
             _ when FailoverCheck.IsDue(cluster, volume) => null,
+
+            // A writer with a lease needs no quorum of a new one, as long as its replicas stay the same.
             { IsChanging: false } when device is { Writer.HasLease: true } => null,
             _ when !HasQuorum(cluster, volume) => "stays without a quorum",
             { Attachment.IsTemporary: false } when device is not { Writer.HasLease: true } =>
@@ -102,19 +104,18 @@ internal sealed class ProgressCheck : Check
     {
         if (volume.Standing == VolumeStanding.Deleting)
         {
+            // A deletion waits until a lost node is removed, because its disks may still return.
             return volume.Replicas.Any(one => cluster.HostOf(one.Node).IsLost) ? null : "deletion never ends";
         }
 
         ModelReplica[] group = CopyCheck.GroupOf(cluster, volume);
         volume = volume.WithFindingOf(cluster.Daemons.Select(one => one.Volumes.Find(volume.Name)?.Report())
             .FirstOrDefault(report => report is not null));
-        bool canWork = !IsBeyondHelp(cluster, volume) &&
-            HasQuorum(cluster, volume) && volume.IsComplete && !volume.ImageDamage().Any() &&
-            (volume.Attachment is not null ||
-                group.Any(one => !one.Disk.IsLost && cluster.State.Node(one.Disk.Host.Id)!.TakesData));
+        bool canWork = !IsBeyondHelp(cluster, volume) && HasQuorum(cluster, volume) && !IsLeftAlone(volume);
         int surplus = group.Length - (volume.Policies.Goal?.Replicas ?? group.Length);
         return volume switch
         {
+            // An import keeps its writer, and each round of a standby gets a new one.
             { Attachment.IsTemporary: true, Filling: null }
                 when !StandbyCheck.IsInRounds(cluster.World, volume) =>
                 "temporary attachment stays",
@@ -123,12 +124,20 @@ internal sealed class ProgressCheck : Check
             _ when volume.Replicas.Count > group.Length => "learner stays",
             _ when group.Any(one => !one.Disk.IsLost && !CopyCheck.IsSound(one)) => "replica stays behind",
             _ when group.Any(one => one.Disk.IsLost && HasPlace(cluster, volume, one)) => "never rebuilt",
+
+            // Without a place for the lost replica, neither its vote nor the wanted number can return.
             _ when group.Any(one => one.Disk.IsLost) => null,
             { Wanted: not null } => "replica stays excluded",
             _ when surplus > 0 || (surplus < 0 && HasPlace(cluster, volume, null)) => "number never reached",
             _ => null,
         };
     }
+
+    // SnapshotCheck demands the end of a running restore, and only its operator can end an import. Replicas
+    // that differ without a majority wait for an operator to say which is right, or a copy could spread rot.
+    private static bool IsLeftAlone(VolumeRecord volume) =>
+        volume is { Restore.Problem: null } or { Restore: null, Filling: not null } or { IsPaused: true } ||
+        volume.ImageDamage().Any();
 
     private static bool HasPlace(Cluster cluster, VolumeRecord volume, ModelReplica? leaving) =>
         cluster.State.Nodes.Any(node => node.TakesData &&

@@ -9,6 +9,9 @@ internal sealed class Cluster
 {
     public const int RebuildMs = 12_000;
 
+    // How long a leader that has resigned is no candidate.
+    private const int RestMs = 6000;
+
     private static readonly string s_secret = new('5', 64);
 
     /// <param name="name">One letter, with which the names of its nodes begin.</param>
@@ -130,6 +133,8 @@ internal sealed class Cluster
         Elect();
     }
 
+    public bool MayLead(Host host) => host.Votes && IsMajority(voter => voter.Votes && host.Reaches(voter));
+
     public bool IsLedBy(Daemon daemon) => daemon == Leader && MayLead(daemon.Host);
 
     /// <summary>The leader's host, or a voter that passes requests on to it; null for neither.</summary>
@@ -142,7 +147,8 @@ internal sealed class Cluster
     {
         if (daemon == Leader)
         {
-            Leader = null;
+            (Leader, daemon.RestsUntilMs) = (null, World.NowMs + RestMs);
+            World.Time.After(RestMs, Elect);
             daemon.Log.Refresh();
             Stir();
         }
@@ -229,8 +235,6 @@ internal sealed class Cluster
         Stir();
     }
 
-    private bool MayLead(Host host) => host.IsUp && IsMajority(voter => voter.IsUp && host.Reaches(voter));
-
     private void Elect()
     {
         Host[] spare =
@@ -247,7 +251,9 @@ internal sealed class Cluster
 
         if (Leader is null || Leader.Time.IsDead || !IsLedBy(Leader) || !Voters.Contains(Leader.Host))
         {
-            Leader = Voters.Exists(MayLead) ? World.Random.Pick(Voters.Where(MayLead)).Daemon : null;
+            Daemon[] candidates = [.. Voters.Where(MayLead).Select(voter => voter.Daemon!)
+                .Where(daemon => daemon.RestsUntilMs <= World.NowMs)];
+            Leader = candidates is [] ? null : World.Random.Pick(candidates);
             World.Trace?.Invoke($"  log {Name}: the leader is {Leader?.Host.Name ?? "nobody"}");
         }
 

@@ -59,6 +59,9 @@ internal sealed class Daemon : IClusterHost, IClusterNode
     /// <summary>Null while it is no voter.</summary>
     public long? VotesSinceMs { get; set; }
 
+    /// <summary>Until then it is no candidate, because it has resigned.</summary>
+    public long RestsUntilMs { get; set; }
+
     public ulong Nonce { get; } = HexIds.NextNonce();
 
     public AdminRoutes Routes { get; } = new();
@@ -219,7 +222,7 @@ internal sealed class Daemon : IClusterHost, IClusterNode
     public Heartbeat BeatOf(IReadOnlyList<HeldVolume> held, bool isPausing) => new()
     {
         Node = Host.Id, Nonce = Nonce, HasDevices = Host.HasDevices, IsPausing = isPausing,
-        Level = Host.Level, Heard = Control.Heard(), Volumes = held,
+        Level = Host.Level, Heard = Control.Heard(), Volumes = held, LogFault = Log.LogFault,
         NvmePaths = Heartbeat.VolumesOf(Volumes.NvmePaths),
         BadDisks = [.. Storage.Disks.Where(disk => disk.State != DiskState.Ok).Select(disk => disk.Name)],
     };

@@ -36,6 +36,9 @@ internal sealed class Host
     /// <summary>The hosts to which its link is broken, in both directions.</summary>
     public List<Host> Unreached { get; } = [];
 
+    /// <summary>Whether its log cannot be written. It then follows the others like any node.</summary>
+    public bool HasFailedLog { get; set; }
+
     /// <summary>Whether it has the ublk driver.</summary>
     public bool HasDevices { get; set; } = true;
 
@@ -51,6 +54,9 @@ internal sealed class Host
     public bool IsRunning => Daemon is { Time.IsRunning: true };
 
     public bool IsUp => IsRunning && !IsCutOff;
+
+    /// <summary>Whether its vote counts, if it is a voter.</summary>
+    public bool Votes => IsUp && !HasFailedLog;
 
     public bool IsMember => Cluster.State.Node(Id) is { IsMember: true };
 

@@ -33,7 +33,8 @@ internal sealed class ModelLog : INodeMetadata
 
     public IReadOnlyList<string> Voters { get; private set; }
 
-    public LogFault? LogFault => null;
+    public LogFault? LogFault => _daemon.Host.HasFailedLog && _cluster.Voters.Contains(_daemon.Host)
+        ? new("its log cannot be written", IsLost: false) : null;
 
     public LevelQuery Levels { get; }
 

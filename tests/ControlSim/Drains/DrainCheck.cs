@@ -32,8 +32,9 @@ internal sealed class DrainCheck(Cluster cluster)
 
         _ = world.Reached.Add(Judged);
         bool Stays(Host other) => other.IsUp && !gone.Contains(other);
+        bool Votes(Host other) => other.Votes && Stays(other);
         if (_voters.Contains(host) && !_voters.Any(
-            leader => Stays(leader) && cluster.IsMajority(voter => Stays(voter) && leader.Reaches(voter))))
+            leader => Votes(leader) && cluster.IsMajority(voter => Votes(voter) && leader.Reaches(voter))))
         {
             world.Fail("drain stops the metadata", $"its majority needs {host.Name}");
         }

@@ -41,9 +41,11 @@ internal sealed class FailoverCheck : Check
     public static bool IsDue(Cluster cluster, VolumeRecord volume) =>
         volume is { Attachment.IsTemporary: false, Failover: not FailoverPolicy.Manual, Sharing: null } &&
         cluster.HostOf(volume.Attachment.Node).IsLost && IsPauseShort(cluster.World, volume) &&
-        WriterNeeds.ShortageOf(volume, one => cluster.HostOf(one.Node).IsUp) is null &&
-        cluster.State.Nodes.Any(
-            node => node.TakesData && cluster.HostOf(node.Id) is { IsUp: true, HasDevices: true });
+        cluster.State.Nodes.Any(node =>
+            node.TakesData && cluster.HostOf(node.Id) is { IsUp: true, HasDevices: true } next &&
+            WriterNeeds.ShortageOf(
+                volume,
+                one => cluster.HostOf(one.Node) is { IsUp: true } host && next.Reaches(host)) is null);
 
     /// <summary>
     /// After more failovers, or one by a clock that was ahead, the next comes later than a history ends.

@@ -17,7 +17,7 @@ internal static class FailoverVerbs
     ];
 
     public static Fault[] Faults { get; } =
-        [Fault.Link, Fault.Link, Fault.SlowLog, Fault.Named("unknown outcomes")];
+        [Fault.Link, Fault.Link, Fault.SlowLog, Fault.FailedLog, Fault.Named("unknown outcomes")];
 
     /// <summary>Lets most volumes fail over, attaches all, and may leave a node without the driver.</summary>
     public static async Task PrepareAsync(Step step)

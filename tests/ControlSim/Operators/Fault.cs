@@ -24,6 +24,9 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
     public static Fault SlowLog { get; } =
         Switch("slow log", (disk, isOn) => disk.Host.Cluster.IsSlow = isOn) with { Delays = true };
 
+    public static Fault FailedLog { get; } =
+        Switch("fail a log", (disk, isOn) => disk.Host.HasFailedLog = isOn);
+
     public static Fault[] All { get; } =
     [
         Kill,
@@ -121,12 +124,12 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
 
     private static World WorldOf(ModelDisk disk) => disk.Host.Cluster.World;
 
-    // Mostly the leader, on whose links the most depends.
-    private static Host PartnerOf(Host host)
+    /// <summary>The other end of a link: mostly the leader, on whose links the most depends.</summary>
+    public static Host PartnerOf(Host host)
     {
         (Cluster cluster, Random random) = (host.Cluster, host.Cluster.World.Random);
         Host other = cluster.Leader?.Host is { } leader && leader != host && !random.OneIn(3) ? leader
-            : random.Pick(cluster.Hosts.Where(one => one != host));
+            : random.Pick(cluster.Hosts.Where(one => one != host && one.Id != 0));
         cluster.World.Trace?.Invoke($"  {host.Name} does not reach {other.Name}");
         return other;
     }

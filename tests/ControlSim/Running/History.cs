@@ -77,7 +77,7 @@ internal sealed class History(World world, Profile profile)
     {
         for (int number = 0; number < profile.Clusters; number++)
         {
-            int nodes = profile.Clusters > 1 ? 3 : _random.Next(3, 6);
+            int nodes = profile.Clusters > 1 ? 3 : _random.Next(profile.LeastNodes, 6);
             bool hasWitness = _random.OneIn(profile.WitnessOneIn);
             var made = new Cluster(world, $"{(char)('a' + number)}", nodes, hasWitness);
             if (_random.OneIn(10))

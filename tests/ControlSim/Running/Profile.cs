@@ -52,10 +52,15 @@ internal sealed record Profile(string Name, Verb[] Verbs)
         new("drains", [.. VolumeVerbs.Replicas, .. VolumeVerbs.Attachments, .. SnapshotVerbs.All])
         {
             OwnVerbs = DrainVerbs.All, PrepareAsync = SnapshotVerbs.PrepareAsync, Subject = "Drains",
+            Faults = [Fault.Link, Fault.FailedLog, Fault.FailedLog],
         },
         new("recovery", [.. VolumeVerbs.Replicas, .. VolumeVerbs.Attachments, .. SnapshotVerbs.All])
         {
             OwnVerbs = RecoveryVerbs.All, PrepareAsync = SnapshotVerbs.PrepareAsync, Subject = "Recovery",
+        },
+        new("links", [.. VolumeVerbs.Replicas, .. VolumeVerbs.Attachments, .. DrainVerbs.All])
+        {
+            OwnVerbs = LinkVerbs.All, Subject = "Links", LeastNodes = 4,
         },
     ];
 
@@ -69,6 +74,8 @@ internal sealed record Profile(string Name, Verb[] Verbs)
     public Verb[] OwnVerbs { get; init; } = [];
 
     public int Clusters { get; init; } = 1;
+
+    public int LeastNodes { get; init; } = 3;
 
     /// <summary>One in so many of its clusters has a witness.</summary>
     public int WitnessOneIn { get; init; } = 8;

@@ -108,6 +108,8 @@ internal sealed class SnapshotCheck(World world) : Check
         }
 
         known.DropsMs.Add(world.NowMs);
+
+        // A standby needs only its last point, so the others may give way to its rounds.
         if (_filledByOwnWriteAtMs.GetValueOrDefault(copy.Disk) > copy.Disk.FilledAtMs &&
             !known.Record.IsPoint())
         {
@@ -139,6 +141,8 @@ internal sealed class SnapshotCheck(World world) : Check
                 }
 
                 break;
+
+            // A standby gives up its points by itself, so their copies may be gone without a word.
             case ReportCopies report when report.Gone
                 .SelectMany(id => cluster.CopiesOf(new(report.Owner, id)))
                 .FirstOrDefault(one => one.Replica.Name.Replica == report.Place.Replica && one.Disk.IsPulled)
@@ -235,6 +239,7 @@ internal sealed class SnapshotCheck(World world) : Check
             return false;
         }
 
+        // A standby deletes its own points, and StandbyCheck judges what it must keep.
         if (Unwanted.Contains(snapshot.Name) || snapshot.IsPoint())
         {
             return true;
@@ -282,6 +287,7 @@ internal sealed class SnapshotCheck(World world) : Check
             return "copies are listed wrongly";
         }
 
+        // A copy needs room and a readable source, and a limited number may count those on lost disks.
         bool isShort = cluster.SnapshotRoom.Bytes is null && cluster.CopiesOf(key).Any(IsReadable) &&
             (_known[key].Record.WantedCopies is null || group.Length == volume.Replicas.Count) &&
             copies.Length < Math.Min(record.WantedCopies ?? int.MaxValue, group.Length);

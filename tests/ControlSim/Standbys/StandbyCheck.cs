@@ -112,7 +112,8 @@ internal sealed class StandbyCheck(World world) : Check
         select new Failure(
             standby.IsSwitching ? "switch never ends" : "standby never follows", $"{standby.Problem}");
 
-    // A round waits until a write quorum keeps the last point, even if the volume can do with fewer.
+    // A round waits until a write quorum keeps the last point, even if the volume can do with fewer. It
+    // also needs room for that point, and a source that can be read and has no other successor.
     private static bool CanFollow(Cluster cluster, StandbyMember member) =>
         cluster.Other.State.VolumeWithId(member.Source)
             is { Standing: VolumeStanding.Ready, Unavailability: null } source &&

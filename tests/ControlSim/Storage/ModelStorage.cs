@@ -201,7 +201,7 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
             CertificateExpiresAt = daemon.Time.GetUtcNow().AddDays(90),
             HasDevices = Host.HasDevices, DecidesRemovals = true, NvmePaths = daemon.Volumes.NvmePaths,
             Control = daemon.Control.Notes,
-            BrokenLinks = daemon.Control.BrokenLinks,
+            BrokenLinks = daemon.Control.BrokenLinks, LogProblem = daemon.Log.LogFault?.Problem,
             Attachments = [.. daemon.Volumes.All.Where(one => only is null || one.Id == only.Volume)
                 .Select(one => one.Report())],
             Replicas = [.. StatusesOf(only)],
