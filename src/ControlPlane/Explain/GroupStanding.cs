@@ -6,14 +6,12 @@ namespace Ublk.ControlPlane.Explain;
 /// <summary>A quorum group of replicas, with counts of its members by state.</summary>
 internal sealed class GroupStanding
 {
-    private readonly QuorumRule _rule;
-
     /// <summary>Counts a group.</summary>
     /// <param name="replicas">All replicas of the volume, including the members.</param>
     public GroupStanding(GroupRecord group, IEnumerable<ReplicaStanding> replicas)
     {
         Members = [.. replicas.Where(replica => group.Replicas.Contains(replica.Id))];
-        _rule = group.Rule();
+        WriteQuorum = group.WriteQuorum;
     }
 
     public IReadOnlyList<ReplicaStanding> Members { get; }
@@ -22,13 +20,13 @@ internal sealed class GroupStanding
     public int Replicas => Members.Count;
 
     /// <summary>W: needed to acknowledge.</summary>
-    public int WriteQuorum => _rule.WriteQuorum;
+    public int WriteQuorum { get; }
 
     /// <summary>R = N + 1 - W: together they have every acknowledged write.</summary>
-    public int RecoveryQuorum => _rule.RecoveryQuorum;
+    public int RecoveryQuorum => QuorumRule.RecoveryOf(Replicas, WriteQuorum);
 
     /// <summary>max(R, W): needed to attach.</summary>
-    public int PromiseQuorum => _rule.PromiseQuorum;
+    public int PromiseQuorum => QuorumRule.PromiseOf(Replicas, WriteQuorum);
 
     public int InSync => Members.Count(replica => replica.IsInSync);
 

@@ -37,7 +37,7 @@ public readonly record struct QuorumRule
     /// Promises that a new primary needs before it changes any data: max(R, W), so that two candidates cannot
     /// both get them if W is a majority.
     /// </summary>
-    public int PromiseQuorum => Math.Max(RecoveryQuorum, WriteQuorum);
+    public int PromiseQuorum => PromiseOf(Replicas, WriteQuorum);
 
     /// <summary>The rule for the replicas that go on while the others are excluded.</summary>
     /// <param name="present">How many they are, at least 1.</param>
@@ -52,4 +52,8 @@ public readonly record struct QuorumRule
 
     /// <summary>The <see cref="RecoveryQuorum"/> for counts from a report, which may make no rule.</summary>
     public static int RecoveryOf(int replicas, int writeQuorum) => replicas - writeQuorum + 1;
+
+    /// <summary>The <see cref="PromiseQuorum"/> for such counts.</summary>
+    public static int PromiseOf(int replicas, int writeQuorum) =>
+        Math.Max(RecoveryOf(replicas, writeQuorum), writeQuorum);
 }

@@ -2,6 +2,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
+using QuorumRule = Ublk.Replication.State.QuorumRule;
 
 namespace Ublk.Node.Monitoring.Conditions;
 
@@ -81,7 +82,7 @@ internal static class VolumeConditions
             new[] { volume.Configuration.Group, volume.Configuration.Next }.OfType<GroupRecord>())
         {
             int count = group.Replicas.Count;
-            int needed = isServing ? group.WriteQuorum : group.Rule().PromiseQuorum;
+            int needed = isServing ? group.WriteQuorum : QuorumRule.PromiseOf(count, group.WriteQuorum);
             int usable = group.Replicas.Select(placeOf).Count(place => isServing
                 ? place is { Stage: ReplicaStage.InSync } or
                     { Stage: ReplicaStage.Resyncing, CountsWhereWhole: true }
