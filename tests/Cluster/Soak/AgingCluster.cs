@@ -21,7 +21,8 @@ internal sealed class AgingCluster(
     public const string Database = "db";
 
     private int _steps;
-    private string? _guestHost;
+    private TestNode? _guestHost;
+    private bool _isGuestFenced;
 
     public required ServiceUnit DaemonUnit { get; init; }
 
@@ -121,10 +122,11 @@ internal sealed class AgingCluster(
     {
         string? host = (await first.TryLookAsync())?.Volumes.FirstOrDefault(one => one.Name == Database)
             ?.Attachment?.Node;
-        if (host != _guestHost && first.Nodes.FirstOrDefault(one => one.Name == host) is { } node)
+        if (first.Nodes.FirstOrDefault(one => one.Name == host) is { } node && node != _guestHost)
         {
             guest.PointTo(node.SocketOf(Database));
-            _guestHost = host;
+            _isGuestFenced |= _guestHost is { IsRunning: true };
+            _guestHost = node;
         }
     }
 
@@ -132,7 +134,29 @@ internal sealed class AgingCluster(
     public async Task StartGuestAsync()
     {
         await FollowDatabaseAsync();
+        _isGuestFenced = false;
         await guest.StartAsync().WaitAsync(2 * Wait.Limit);
+    }
+
+    /// <summary>Shuts the guest down, which checks its databases and its filesystem for damage.</summary>
+    public async Task StopGuestAsync()
+    {
+        await ResetFencedGuestAsync();
+        await guest.EndAsync().WaitAsync(2 * Wait.Limit);
+    }
+
+    /// <summary>
+    /// Restarts the guest after a failover from a daemon that still ran, which rightly gives it I/O errors. A
+    /// busy host can cause one at any time.
+    /// </summary>
+    public async Task ResetFencedGuestAsync()
+    {
+        if (_isGuestFenced)
+        {
+            first.Note($"Volume {Database} has left a running node, so its guest is reset.");
+            await guest.CutPowerAsync().WaitAsync(Wait.Limit);
+            await StartGuestAsync();
+        }
     }
 
     /// <summary>Stops a daemon in order, and starts it again.</summary>

@@ -53,7 +53,7 @@ internal sealed class SoakEvents(AgingCluster sites, ScheduleAudit schedules)
         {
             (0 or 2, 8) => ("a host goes away", LeaveAsync),
             (0, 39) or (2, 91) => ("the host returns", ReturnAsync),
-            (_, 7) => ("the standby gets a new access", RenewAccessAsync),
+            (_, 10) => ("the standby gets a new access", RenewAccessAsync),
             (_, 20 or 40 or 60 or 80) => ("the standby is checked", CheckStandbyAsync),
             _ when !Cluster.Away.IsEmpty => null,
             (_, 1 or 22 or 43 or 64 or 85) => ("a host reboots", RebootAsync),
@@ -62,6 +62,7 @@ internal sealed class SoakEvents(AgingCluster sites, ScheduleAudit schedules)
             (_, 4) => ("a disk is replaced", ReplaceDiskAsync),
             (_, 5) => ("a host is replaced", ReplaceHostAsync),
             (_, 6 or 70) => ("a daemon is killed", KillAsync),
+            (_, 7 or 77) => ("the databases' host hangs", FreezeAsync),
             _ => null,
         };
     }
@@ -163,12 +164,12 @@ internal sealed class SoakEvents(AgingCluster sites, ScheduleAudit schedules)
         await sites.RepairAsync();
     }
 
-    // As docs/operate/maintenance.md says. The guest's shutdown also checks its databases and filesystem.
+    // As docs/operate/maintenance.md says.
     private async Task RebootAsync()
     {
         TestNode node = _reboots++ == 0 ? sites.Oldest : Younger[_reboots % Younger.Length];
         TestNode next = Younger.Where(one => one != node).ElementAt(sites.Random.Next(Younger.Length - 1));
-        await sites.Guest.EndAsync().WaitAsync(2 * Wait.Limit);
+        await sites.StopGuestAsync();
         await sites.InsistAsync(node, "volume", "move", Database, next.Name);
         await sites.StartGuestAsync();
         await Task.WhenAll(Cluster.Volumes.Select(volume => volume.StopLoadAsync()));
@@ -265,6 +266,18 @@ internal sealed class SoakEvents(AgingCluster sites, ScheduleAudit schedules)
         int code = await (await HitAsync("is killed")).EndedAsync();
         Cluster.Accuse("The unit", sites.DaemonUnit.Restarts(code) ? null : "it leaves a killed daemon down");
         await Task.Delay(sites.DaemonUnit.RestartPause);
+        await sites.RepairAsync();
+    }
+
+    private async Task FreezeAsync()
+    {
+        Step step = await sites.StepAsync(Database);
+        string host = step.View!.Attachment!.Node;
+        await JudgeFault.All.First(one => one.Name == "is frozen").HitAsync(step, [Cluster.Node(host)]);
+        await sites.UntilAsync(
+            async () => (await sites.VolumeAsync(Database))?.Attachment?.Node is { } next && next != host,
+            () => $"Volume {Database} does not fail over from {host}.");
+        await sites.FollowDatabaseAsync();
         await sites.RepairAsync();
     }
 

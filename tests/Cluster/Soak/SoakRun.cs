@@ -87,7 +87,11 @@ internal sealed class SoakRun(AgingCluster sites, SoakPlan plan, Measurements me
                 PassDayAsync(day, schedules, events), ChangeMetadataAsync(sites.Oldest, day),
                 ChangeMetadataAsync(sites.Standby, day));
             await sites.UntilAsync(
-                () => Task.FromResult(sites.Load.Model.Writes != writes && sites.Guest.Commits > commits),
+                async () =>
+                {
+                    await sites.ResetFencedGuestAsync();
+                    return sites.Load.Model.Writes != writes && sites.Guest.Commits > commits;
+                },
                 () => sites.Guest.Commits > commits ? "The load stands still." : "A database stands still.");
             while (Stopwatch.GetElapsedTime(_start) < day * plan.DayLength && !Cluster.IsAccused)
             {
@@ -103,9 +107,9 @@ internal sealed class SoakRun(AgingCluster sites, SoakPlan plan, Measurements me
 
         await events.ReturnAsync();
         await events.CheckStandbyAsync();
-        await sites.Guest.EndAsync().WaitAsync(2 * Wait.Limit);
+        await sites.StopGuestAsync();
         await sites.StartGuestAsync();
-        await sites.Guest.EndAsync().WaitAsync(2 * Wait.Limit);
+        await sites.StopGuestAsync();
         await JudgeAsync(schedules, events);
     }
 
@@ -123,8 +127,10 @@ internal sealed class SoakRun(AgingCluster sites, SoakPlan plan, Measurements me
             },
             () => $"Volume {Checked} cannot be created."));
         (sites.Load.KeepsScrubs, sites.Load.Timed) = (true, measurements.TimerOf("block request"));
+
+        // Daily, so that the metadata's list of ended jobs is full before growth is judged.
         await sites.InsistAsync(
-            sites.Oldest, "volume", "set", Checked, "--failover", "auto", "--scrub", "weekly");
+            sites.Oldest, "volume", "set", Checked, "--failover", "auto", "--scrub", "daily");
     }
 
     private async Task PassDayAsync(int day, ScheduleAudit schedules, SoakEvents events)

@@ -44,6 +44,7 @@ internal sealed class Supervisor(string title, TestNode node, ServiceUnit unit) 
     {
         if (cluster.Away.ContainsKey(node))
         {
+            _ping = null;
             return null;
         }
 
