@@ -12,7 +12,7 @@ namespace Ublk.Tests.Cluster.Soak;
 /// <param name="second">One node, which keeps a standby.</param>
 internal sealed class AgingCluster(
     JudgedCluster first, JudgedCluster second, IReadOnlyList<Supervisor> hosts, Guest guest, SoakClock clock,
-    int seed)
+    int seed) : IDisposable
 {
     /// <summary>The volume of the checking load, which has schedules and a standby.</summary>
     public const string Checked = "load";
@@ -20,6 +20,8 @@ internal sealed class AgingCluster(
     /// <summary>The volume of the guest's databases.</summary>
     public const string Database = "db";
 
+    private readonly AdminClient _firstClient = first.Daemons.Alpha.Client();
+    private readonly AdminClient _secondClient = second.Daemons.Alpha.Client();
     private int _steps;
     private TestNode? _guestHost;
     private bool _isGuestFenced;
@@ -91,11 +93,12 @@ internal sealed class AgingCluster(
     }
 
     /// <summary>Two entries of the metadata, as an operator's automation makes them.</summary>
+    /// <param name="node">The oldest node, or that of the second site.</param>
     /// <param name="isForgotten">Whether the token is left to expire, which makes only one.</param>
     public Task ChangeMetadataAsync(TestNode node, bool isForgotten = false) => UntilAsync(
         async () =>
         {
-            using AdminClient client = node.Client();
+            AdminClient client = node == Standby ? _secondClient : _firstClient;
             using var late = new CancellationTokenSource(Wait.Limit);
             TokenView token = await client.CallAsync(TokenApi.CreateToken, new TokenRequest(), late.Token);
             if (!isForgotten)
@@ -172,5 +175,11 @@ internal sealed class AgingCluster(
         }
 
         await site.EndFaultsAsync();
+    }
+
+    public void Dispose()
+    {
+        _firstClient.Dispose();
+        _secondClient.Dispose();
     }
 }

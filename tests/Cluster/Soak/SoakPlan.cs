@@ -22,7 +22,7 @@ internal sealed record SoakPlan(int Minutes, int Seed)
     public TimeSpan DayLength => TimeSpan.FromMinutes(Minutes) / Days;
 
     /// <summary>
-    /// The metadata entries of each site. The log's size is a sawtooth, so each quarter of a long run has a
+    /// The metadata entries of a site. The log's size is a sawtooth, so each quarter of a long run has a
     /// whole number of compactions.
     /// </summary>
     public long Entries => IsLong ? Minutes / 30 * 40_000L : Math.Max(Minutes, 11) * 1000L;

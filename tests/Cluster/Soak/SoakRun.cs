@@ -19,6 +19,9 @@ internal sealed class SoakRun(AgingCluster sites, SoakPlan plan, Measurements me
 
     private JudgedCluster Cluster => sites.First;
 
+    // Only the judgement of its growth needs compactions at the second site.
+    private TestNode[] Changed => plan.IsLong ? [sites.Oldest, sites.Standby] : [sites.Oldest];
+
     private string Page => Path.Combine(folder, "index.html");
 
     /// <summary>Returns why the soak has failed, with the evidence; null if it has passed.</summary>
@@ -84,8 +87,7 @@ internal sealed class SoakRun(AgingCluster sites, SoakPlan plan, Measurements me
         {
             (int writes, long commits) = (sites.Load.Model.Writes, sites.Guest.Commits);
             await Task.WhenAll(
-                PassDayAsync(day, schedules, events), ChangeMetadataAsync(sites.Oldest, day),
-                ChangeMetadataAsync(sites.Standby, day));
+                [PassDayAsync(day, schedules, events), .. Changed.Select(node => ChangeAsync(node, day))]);
             await sites.UntilAsync(
                 async () =>
                 {
@@ -156,7 +158,7 @@ internal sealed class SoakRun(AgingCluster sites, SoakPlan plan, Measurements me
     }
 
     // Brings a site's entries to the day's number, during whatever else happens on that day.
-    private async Task ChangeMetadataAsync(TestNode node, int day)
+    private async Task ChangeAsync(TestNode node, int day)
     {
         long revision = (long)(await sites.SiteOf(node).LookAsync()).Revision;
         long pairs = (plan.EntriesAfter(day) - revision + 1) / 2;
@@ -182,8 +184,9 @@ internal sealed class SoakRun(AgingCluster sites, SoakPlan plan, Measurements me
             "of each database, is lost.", true));
         _conditions.Add(new($"All {backups} kept backups restore.", true));
         _conditions.Add(new("No daemon has exited unasked, or missed its watchdog.", true));
-        foreach ((string name, JudgedCluster site) in new[] { ("first", Cluster), ("second", sites.Second) })
+        foreach (JudgedCluster site in Changed.Select(sites.SiteOf))
         {
+            string name = site == Cluster ? "first" : "second";
             long Compactions() => site.Nodes.Max(CompactionTests.CompactionsOf);
             await sites.UntilAsync(
                 () => Task.FromResult(Compactions() > 0), () => $"The {name} site compacts no log.");

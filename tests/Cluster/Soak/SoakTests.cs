@@ -84,7 +84,7 @@ public sealed class SoakTests
         {
             IsCalm = true, LoadRest = TimeSpan.FromMilliseconds(100), GuestVolumes = [AgingCluster.Database],
         };
-        var sites = new AgingCluster(
+        using var sites = new AgingCluster(
             judged, new JudgedCluster(second, noDisks, _plan.Seed), _hosts, guest, _clock, _plan.Seed)
         {
             DaemonUnit = _unit, DrillUnit = new ServiceUnit("qublk-drill.service"),
