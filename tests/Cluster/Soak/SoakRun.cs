@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using Ublk.ControlPlane.Contracts;
-using Ublk.Testing;
 using Ublk.Tests.Cluster.Judge;
 using Xunit;
 using static Ublk.Tests.Cluster.Soak.AgingCluster;
