@@ -55,8 +55,8 @@ public sealed class AuthorityTests
         string[] released = await ReleasedProgram.CommandAsync("e7d0bda");
         await using TestCluster cluster = await TestCluster.StartAsync(set: node =>
         {
-            node.Program = released;
-            node.SetClock(default);
+            node.MoveClock(default);
+            node.Program = [.. node.WithClock(), .. released];
         });
         await cluster.GuardAsync(async () =>
         {
@@ -66,11 +66,11 @@ public sealed class AuthorityTests
             string real = Assert.Single(AuthoritiesOf(alpha));
             string? name = (await alpha.StatusAsync()).GetProperty("leader").GetString();
             TestNode leader = cluster.Nodes.Single(one => one.Name == name);
-            leader.SetClock(TimeSpan.FromDays(13 * 365));
+            leader.MoveClock(TimeSpan.FromDays(13 * 365));
             await Wait.UntilAsync(
                 () => cluster.Nodes.All(node => !AuthoritiesOf(node).Contains(real, StringComparer.Ordinal)),
                 "the real authority is still trusted");
-            leader.SetClock(default);
+            leader.MoveClock(default);
 
             await Task.WhenAll(cluster.Nodes.Select(node => node.TerminateAsync()));
             await Task.WhenAll(cluster.Nodes.Select(node =>
