@@ -61,6 +61,14 @@ internal static class ReplicaCauses
             return null;
         }
 
+        if (replica.NodeView?.Unreached is [var other, ..])
+        {
+            return Bad(FindingCode.ReplicaNodeSilent, replica,
+                $"{Of(s, replica)} is unreachable, although its node is running; " +
+                $"{ReplicaRemedy.Meanwhile(s, replica)}. Repair {NodeLink.TitleOf(replica.Node, other)}.",
+                OperatorCommand.ListNodes);
+        }
+
         return Bad(FindingCode.ReplicaNodeSilent, replica,
             $"{Of(s, replica)} is unreachable: node {replica.Node} does not answer node {s.Facts.AskedNode}" +
             $"{Phrase.InParentheses(replica.NodeView?.Problem ?? replica.View?.Problem)}; " +

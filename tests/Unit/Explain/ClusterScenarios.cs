@@ -22,6 +22,9 @@ internal static class ClusterScenarios
         new("link-broken", "healthy", Healthy
             .Node("beta", node => node with { Unreached = ["gamma"] })
             .Node("gamma", node => node with { Unreached = ["beta"] })),
+        new("link-broken-hides-a-replica", "detached", Healthy.Away("beta").Away("gamma").Detached()
+            .Node("alpha", node => node with { Unreached = ["beta"] })
+            .Node("beta", node => node with { Unreached = ["alpha"] })),
         new("node-duplicated", "healthy", Healthy.Node("alpha", node => node with
         {
             Duplicate = "two daemons had the identity of node alpha: one has stopped, and one goes on",
