@@ -70,7 +70,8 @@ internal sealed class NbdService
         var limits = new NbdServerOptions
         {
             Tls = tls, TlsPolicy = tls is null ? NbdTlsPolicy.None : NbdTlsPolicy.Required,
-            OnFault = onFault is null ? null : why => ThreadPool.QueueUserWorkItem(_ => onFault(why)),
+            OnFault = onFault is null ? null : why => ThreadPool.QueueUserWorkItem(
+                _ => onFault($"the connection of an NBD client has failed: {why}")),
         };
         int connections = limits.MaxConnections + RefusedConnections;
         RingTransport? transport = null;

@@ -41,11 +41,13 @@ internal sealed class StuckHosts(NodeWatch watch, ControlOptions options)
             return false;
         }
 
+        bool Works(ReplicaRecord replica) => watch.IsThere(replica.Node, nowMs) &&
+            watch.BeatOf(replica.Node)?.BadDisks?.Contains(replica.Disk, StringComparer.Ordinal) != true;
+
         // An NVMe host and a migration choose the node themselves. Without replicas, no node would do better.
         if (volume is not { Failover: FailoverPolicy.Auto, Sharing: null, Attachment.Nvme: null } ||
             _reported.GetValueOrDefault(host)?.Contains(volume.Name) != true || !watch.IsThere(host, nowMs) ||
-            WriterNeeds.ShortageOf(volume, replica => watch.IsThere(replica.Node, nowMs) &&
-                watch.BeatOf(replica.Node)?.BadDisks?.Contains(replica.Disk) != true) is not null)
+            WriterNeeds.ShortageOf(volume, Works) is not null)
         {
             _ = _stuck.Remove(volume.Id);
             return false;

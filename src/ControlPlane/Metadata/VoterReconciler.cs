@@ -1,5 +1,4 @@
 using Microsoft.Extensions.Logging;
-using Ublk.Common;
 using Ublk.ControlPlane.Raft;
 using Ublk.Wire;
 

@@ -102,9 +102,7 @@ internal sealed class VolumeFrontends(
             _nbd = await NbdService.BindAsync(loop, pool, [export], offer, NbdBufferGroup, host.Time,
                 warning => VolumeLog.Warned(host.Log, request.Volume, warning),
                 text => VolumeLog.Said(host.Log, LogLevel.Information, request.Volume, "tls-files", text),
-                why => VolumeLog.Said(
-                    host.Log, LogLevel.Information, request.Volume, "nbd-client",
-                    $"the connection of an NBD client has failed: {why}"));
+                text => VolumeLog.Said(host.Log, LogLevel.Information, request.Volume, "nbd-client", text));
         }
 
         if (request.IsDevice)

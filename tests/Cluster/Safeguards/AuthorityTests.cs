@@ -33,14 +33,14 @@ public sealed class AuthorityTests
             await Wait.UntilAsync(
                 async () => (await asked.AskAsync("cluster", "rotate")).Error.Contains("still trusted"),
                 () => "a rotation does not miss the lost node");
-            Assert.Contains(stolen, AuthoritiesOf(alpha));
+            Assert.Contains(stolen, AuthoritiesOf(alpha), StringComparer.Ordinal);
             await asked.DoAsync("node", "remove", lost.Name, "--yes");
             await TestCluster.UntilVotersAsync(asked, 3);
             Assert.Contains("access old", (await asked.DoAsync("cluster", "rotate")).Output);
 
             TestNode[] left = [.. cluster.Nodes.Except([lost])];
             await UntilOneAuthorityAsync(left);
-            Assert.DoesNotContain(stolen, AuthoritiesOf(alpha));
+            Assert.DoesNotContain(stolen, AuthoritiesOf(alpha), StringComparer.Ordinal);
             (await workstation.RunAsync("--cluster old status")).Done();
             await Task.WhenAll(left.Select(node => node.RestartAsync(node.Program)));
             await load.GoOnAsync(200);

@@ -4,7 +4,6 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
-using Ublk.Testing;
 using Ublk.Tests.Cluster.Safeguards;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;

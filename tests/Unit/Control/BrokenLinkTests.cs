@@ -33,12 +33,13 @@ public sealed class BrokenLinkTests
     {
         _ = _broken.Add(new(1, other));
         Pass(6000);
-        Assert.All(_voters, voter => Assert.Equal(_broken, _nodes[voter].BrokenLinks));
+        Assert.All(_voters, voter => Assert.Equal([new(1, other)], _nodes[voter].BrokenLinks));
         Assert.Empty(_notes);
 
         Pass(3000);
         _ = Assert.Single(_resignedMs);
-        Assert.Equal(["link-broken", "metadata-resigned"], _notes.Select(note => note.Kind));
+        Assert.Equal(
+            ["link-broken", "metadata-resigned"], _notes.Select(note => note.Kind), StringComparer.Ordinal);
         Assert.All(_notes, note => Assert.Contains($"the link between nodes a and {name} is", note.Text));
 
         _broken.Clear();
@@ -112,7 +113,7 @@ public sealed class BrokenLinkTests
         Pass(58_000);
         Assert.Empty(_nodes[1].BrokenLinks);
         Pass(6000);
-        Assert.Equal(_broken, _nodes[1].BrokenLinks);
+        Assert.Equal([new(4, 5)], _nodes[1].BrokenLinks);
     }
 
     [Fact]
