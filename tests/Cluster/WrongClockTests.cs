@@ -108,14 +108,12 @@ public sealed class WrongClockTests
 
             await RestartAsync(cluster, today + (45 * s_day));
             await UntilMadeAsync(2, today + (45 * s_day));
+
+            // With the right clock, the schedule makes another backup of today, which replaces this one.
+            await repository.HoldsAsync($"db/{backup}", bytes);
             await RestartAsync(cluster, today);
             await TestCluster.UntilInSyncAsync(node, "db");
-            await Assert.AllAsync<Func<Task>>(
-                [
-                    async () => AreSame(bytes, await node.BytesAsync(snapshot)),
-                    () => repository.HoldsAsync($"db/{backup}", bytes),
-                ],
-                check => check());
+            AreSame(bytes, await node.BytesAsync(snapshot));
         });
     }
 
