@@ -204,7 +204,7 @@ internal sealed class SoakRun(AgingCluster sites, SoakPlan plan, Measurements me
         Require("Trial restores", Logged("trial-passed: ").Length);
         Require("Renewed certificates", Logged("this node has a new certificate").Length);
         _conditions.Add(new(
-            $"Failovers: {Logged(": failover: ").Length}. Rebuilds: {Logged(": rebuild: ").Length}.", null));
+            $"Failovers: {Logged("] failover: ").Length}. Rebuilds: {Logged("] rebuild: ").Length}.", null));
         string[] alarms = Logged(
             "a defect of this program", $"volume {Checked}: scrub-difference",
             $"volume {Database}: scrub-difference");
