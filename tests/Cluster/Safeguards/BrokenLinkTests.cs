@@ -66,7 +66,11 @@ public sealed class BrokenLinkTests
 
         cluster.Network.Link(others[0], others[1], isUp: true);
         await leader.UntilLoggedAsync("works again");
-        await leader.DoAsync("node", "maintain", leader.Name);
+
+        // The check believes any voter that still reports the link, and the others may learn of it later.
+        await Wait.UntilAsync(
+            async () => (await leader.AskAsync("node", "maintain", leader.Name)).Code == 0,
+            () => "the node cannot be maintained");
     });
 
     // No heartbeat crosses the link between two nodes that do not vote, so only the attempt shows it.
