@@ -94,7 +94,7 @@ internal sealed class Program(string[] args)
     {
         double began = UsedSeconds;
         foreach (int seed in
-            Seeds(Number("--seconds") ?? 180).Where(seed => History.ProfileOf(seed).Subject == subject))
+            Seeds(Number("--seconds") ?? 300).Where(seed => History.ProfileOf(seed).Subject == subject))
         {
             AppContext.SetData("mistake", mistake);
             Failure? failure = (await History.RunAsync(seed, Print)).Failure;
