@@ -68,7 +68,14 @@ internal sealed class Guest(string export) : IAsyncDisposable
     /// <summary>Cuts its power: nothing is written any more, and what was not flushed is lost.</summary>
     public async Task CutPowerAsync()
     {
-        _machine!.Kill();
+        // Whoever leaves a mount namespace last unmounts it. The process that serves the disk would then wait
+        // for itself for ever, so the namespace is held until all processes have closed their output.
+        using (File.OpenHandle($"/proc/{_machine!.Id}/ns/mnt"))
+        {
+            _machine.Kill();
+            await _machine.StandardOutput.BaseStream.CopyToAsync(Stream.Null);
+        }
+
         await _machine.WaitForExitAsync();
         await Task.WhenAll(_databases.Select(database => database.EndAsync()));
         _machine.Dispose();
