@@ -55,7 +55,7 @@ internal sealed record StandbyPoint(string Name, long AtMs, long ReceivedBytes =
 }
 
 /// <summary>
-/// Volumes that follow those of another cluster together (docs/internals/standby-design.md). Requires
+/// Volumes that follow those of another cluster together (docs/internals/data-protection.md). Requires
 /// <see cref="ClusterRules.StandbyLevel"/>, as do the commands of this file.
 /// </summary>
 internal sealed record StandbyRecord

@@ -10,7 +10,7 @@ namespace Ublk.ControlPlane.Raft;
 /// <summary>
 /// This process's voter in the replicated metadata log. Commands are proposed on the leader, made durable on
 /// a majority, and applied to every voter's machine in the same order. DotNext supplies Raft, its log and its
-/// protocol; docs/internals/raft.md describes the workarounds. There are one or three voters. Any thread.
+/// protocol; docs/internals/metadata.md describes the workarounds. There are one or three voters. Any thread.
 /// </summary>
 internal sealed partial class RaftLog : IAsyncDisposable
 {

@@ -5,7 +5,7 @@ namespace Ublk.Frontend.VhostUser;
 
 /// <summary>
 /// Memory that the front-end keeps for the next daemon, with the requests that were taken and not answered.
-/// docs/internals/vhost-user.md has its format.
+/// docs/internals/frontends.md has its format.
 /// </summary>
 internal sealed class InflightRegion : IDisposable
 {

@@ -27,7 +27,7 @@ internal sealed class Plan
 }
 
 /// <summary>
-/// Decides all of the cluster's own work but failovers (docs/internals/planner.md). In each round it takes
+/// Decides all of the cluster's own work but failovers (docs/internals/daemon.md). In each round it takes
 /// the next action for every goal from the present state, the least redundant volume first. No threads,
 /// clocks or I/O; one call at a time.
 /// </summary>

@@ -5,7 +5,7 @@ namespace Ublk.Replication.Runtime;
 
 /// <summary>
 /// Changes a part of a filesystem's block by reading the block and writing all of it. Once a file shares
-/// blocks, XFS would send such a write through the page cache (docs/internals/drivers.md). Operations that
+/// blocks, XFS would send such a write through the page cache (docs/internals/loops.md). Operations that
 /// begin or end within the same block take turns; any other that touches it overlaps them, so the replica
 /// orders it. Allocates nothing per operation. Used on the loop's thread.
 /// </summary>

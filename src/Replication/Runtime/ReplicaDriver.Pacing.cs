@@ -6,7 +6,7 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Runtime;
 
-/// <content>Makes a resync yield to the other volumes on the disk (docs/internals/pacing.md).</content>
+/// <content>Makes a resync yield to the other volumes on the disk (docs/internals/loops.md).</content>
 internal sealed partial class ReplicaDriver
 {
     // No loop wakes another, so a replica has to look whether its turn has come.

@@ -6,7 +6,7 @@ namespace Ublk.Replication.State;
 /// <summary>
 /// Lets spare replicas, which the quorum does not need, get a run of short writes in batches. A message costs
 /// both nodes more than its 4 KiB do. To the protocol this is a delay in the network, so no promise depends
-/// on it (docs/internals/pacing.md#batches-for-spare-replicas).
+/// on it (docs/internals/loops.md#batches-for-spare-replicas).
 /// </summary>
 /// <param name="local">Place of the local replica; −1 without one.</param>
 /// <param name="alarm">Ends a batch that no write ends.</param>

@@ -2,7 +2,7 @@ using Ublk.Frontend.Nvme;
 
 namespace Ublk.ControlPlane.Metadata.Nvme;
 
-/// <summary>Decides when an NVMe host may go on with a volume (docs/internals/nvme.md).</summary>
+/// <summary>Decides when an NVMe host may go on with a volume (docs/internals/frontends.md).</summary>
 internal static class NvmeRules
 {
     private const int MaxNameLength = 223;
