@@ -45,7 +45,7 @@ stage_manual() {
 
 # stage_documents DIRECTORY
 stage_documents() {
-    stage_files "$1" "$root/README.md" "$root/CONTRIBUTING.md" "$root/deploy/package/copyright"
+    stage_files "$1" "$root/README.md" "$root/CONTRIBUTING.md" "$root/CHANGELOG.md" "$root/deploy/package/copyright"
     stage_files "$1/examples" "$root/deploy/qublk/qublk.json"
     cp -R "$root/deploy/libvirt" "$root/deploy/backup" "$1/examples"
     cp -R "$root/docs" "$1/docs"

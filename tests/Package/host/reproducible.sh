@@ -4,7 +4,8 @@
 . tests/Package/host.sh
 
 mkdir "$work/checkout"
-cp -R --parents .git eng deploy docs README.md CONTRIBUTING.md LICENSE Directory.Build.props "$work/checkout"
+cp -R --parents .git eng deploy docs README.md CONTRIBUTING.md CHANGELOG.md LICENSE Directory.Build.props \
+    "$work/checkout"
 cp "$program" "$work/program"
 user=()
 if ((EUID == 0)); then
