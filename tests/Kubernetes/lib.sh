@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What every test here begins with. The numbers in the tests' comments are those of docs/internals/testing.md#kubernetes.
+# What every test here begins with.
 # shellcheck source=eng/kubernetes.d/cluster.sh
 . eng/kubernetes.d/cluster.sh
 # shellcheck source=eng/kubernetes.d/loads.sh
