@@ -261,7 +261,7 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
     public ulong Version(int region) => _memory.Load(LivePageLayout.VersionsAt + 8L * region);
 
     /// <summary>
-    /// Sets the version of a region: when an operation is issued, before its first byte can arrive.
+    /// Sets the version of a region: when an operation is accepted, before its first byte can arrive.
     /// </summary>
     /// <param name="version">Sequence of the operation.</param>
     public void SetVersion(int region, ulong version) =>

@@ -11,7 +11,7 @@ public sealed class ClusterHistoryTests : IDisposable
 
     public void Dispose() => _pools.Dispose();
 
-    // Each seed once found a bug, described in docs/internals/protocol.md and in the commit that fixed it.
+    // Each seed once found a bug, described in the commit that fixed it.
     [Theory]
     [InlineData(3)]
     [InlineData(6)]

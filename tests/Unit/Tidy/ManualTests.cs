@@ -6,7 +6,7 @@ namespace Ublk.Tests.Unit.Tidy;
 /// <summary>The pages for operators are short enough to be read, and agree with the program.</summary>
 public sealed class ManualTests
 {
-    private const int MaxGuideWords = 35_000;
+    private const int MaxGuideWords = 30_000;
     private const int MaxReadmeLines = 110;
 
     /// <summary>The README, and all pages of the manual but the internals.</summary>

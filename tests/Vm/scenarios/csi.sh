@@ -138,7 +138,6 @@ restarts() {
     no_io_errors
 }
 
-# Faults 2 and 15.
 fenced() {
     within 120 is_healthy
     cluster_signal STOP 1
@@ -156,7 +155,6 @@ fenced() {
     unpublish 2
 }
 
-# Fault 4.
 zeroed() {
     within 60 node 1 volume attach "$volume"
     dd if=/dev/zero of="$cluster/1/run/devices/$volume" bs=64k count=1 conv=fsync status=none
