@@ -13,7 +13,7 @@ namespace Ublk.Tests.Cluster;
 [Trait("Kind", "Compaction")]
 public sealed class CompactionTests
 {
-    private const long Interval = RaftLogOptions.LeastSnapshotInterval;
+    private const long Interval = RaftLogOptions.SnapshotInterval;
     private const int EntriesPerPage = 64;
     private const int Clients = 8;
 

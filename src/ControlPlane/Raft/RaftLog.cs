@@ -106,7 +106,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
             }
 
             var voters = VoterStore.Open(directory.VotersPath, options.KnownVoters);
-            long interval = options.ShortSnapshotInterval ?? RaftLogOptions.LeastSnapshotInterval;
+            long interval = options.ShortSnapshotInterval ?? RaftLogOptions.SnapshotInterval;
             var snapshots = new SnapshotMachine(directory.SnapshotPath, machine, interval, voters);
             snapshots.Restore();
             log = new RaftLog(options, directory, voters, snapshots);

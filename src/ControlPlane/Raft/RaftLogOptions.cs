@@ -18,7 +18,7 @@ internal sealed record RaftLogOptions
     /// Entries between two snapshots, 10,000: installing one is the library's weakest point, so it is
     /// kept rare.
     /// </summary>
-    public const long LeastSnapshotInterval = 10_000;
+    public const long SnapshotInterval = 10_000;
 
     /// <summary>The leader's heartbeat interval.</summary>
     internal static readonly TimeSpan HeartbeatPeriod = TimeSpan.FromMilliseconds(600);
@@ -106,7 +106,7 @@ internal sealed record RaftLogOptions
     /// </summary>
     public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromMilliseconds(600);
 
-    /// <summary>A shorter <see cref="LeastSnapshotInterval"/>, for a rebuilt log and for tests.</summary>
+    /// <summary>A shorter <see cref="SnapshotInterval"/>, for a rebuilt log and for tests.</summary>
     internal long? ShortSnapshotInterval { get; init; }
 
     /// <summary>Clock of the waits that are not the library's.</summary>
