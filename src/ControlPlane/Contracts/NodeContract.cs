@@ -144,6 +144,9 @@ internal sealed record NodeView
     /// <summary>Its disks; may be null if it has only its data directory.</summary>
     public IReadOnlyList<DiskView>? Disks { get; init; }
 
+    /// <summary>Whether it answers, or is known to run behind a broken link.</summary>
+    public bool IsRunning() => IsReachable || Unreached is not null;
+
     /// <summary>False if its link to a node is known to be broken.</summary>
     public bool Reaches(string node) => Unreached?.Contains(node, StringComparer.Ordinal) != true;
 

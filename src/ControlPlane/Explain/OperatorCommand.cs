@@ -22,7 +22,8 @@ internal static class OperatorCommand
     public static Advice StartDaemon(string node) => new("systemctl start qublk", node);
 
     public static Advice StartOneOf(IEnumerable<NodeView> silent) =>
-        silent.FirstOrDefault(node => !node.IsReplaced()) is { } first ? StartDaemon(first.Name) : Status;
+        silent.FirstOrDefault(node => !node.IsReplaced() && !node.IsRunning()) is { } first
+            ? StartDaemon(first.Name) : Status;
 
     public static Advice RestartDaemon(string node) => new("systemctl restart qublk", node);
 

@@ -1,6 +1,5 @@
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Runtime;
-using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Explain;
 
@@ -72,7 +71,6 @@ internal sealed record Survival(Blocker Blocker, IReadOnlyList<ReplicaStanding> 
         s.Phase == VolumePhase.Serving ? replica.IsInSync
         : replica is { IsVoided: false, Fault: ReplicaFault.None, View.MissingRegions: null or 0 };
 
-    private static bool HasMajorityWithout(VolumeSituation s, string node) =>
-        s.Voters.Count(voter => voter.Votes() && voter.Name != node) >=
-            QuorumRule.MajorityOf(s.Voters.Count);
+    private static bool HasMajorityWithout(VolumeSituation s, string node) => BrokenLinks.LeaveMajority(
+        [.. s.Voters.Where(voter => voter.Votes() && voter.Name != node)], s.Voters.Count);
 }

@@ -84,7 +84,8 @@ internal sealed class UpgradePlanner(
         foreach (NodeView down in cluster.Nodes.Where(one => !one.IsReachable &&
             (one.MaintenanceSince is null || one.Id == node.Id)))
         {
-            yield return new Obstacle("node-down", $"node {down.Name} does not answer; start its daemon",
+            string remedy = down.IsRunning() ? "repair its broken link" : "start its daemon";
+            yield return new Obstacle("node-down", $"node {down.Name} does not answer; {remedy}",
                 OperatorCommand.ShowNode(down.Name).Line);
         }
 

@@ -62,7 +62,7 @@ internal sealed class FailoverLoop(ControllerContext context)
     private void NoteSilence(ClusterView cluster)
     {
         long now = context.Time.GetTimestamp();
-        _silentSince = cluster.Nodes.Where(node => !node.IsReachable && cluster.Leader is not null)
+        _silentSince = cluster.Nodes.Where(node => !node.IsRunning() && cluster.Leader is not null)
             .ToDictionary(
                 node => node.Name, node => _silentSince.GetValueOrDefault(node.Name, now),
                 StringComparer.Ordinal);

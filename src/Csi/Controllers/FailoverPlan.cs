@@ -45,7 +45,7 @@ internal sealed class FailoverPlan
     {
         (_state, _dead) = (state, dead);
         _volumes = cluster.Volumes.ToDictionary(volume => volume.Name, StringComparer.Ordinal);
-        _silent = [.. cluster.Nodes.Where(node => !node.IsReachable).Select(node => node.Name)];
+        _silent = [.. cluster.Nodes.Where(node => !node.IsRunning()).Select(node => node.Name)];
 
         // Without a leader, this node may be the one that is cut off.
         if (cluster.Leader is not null)

@@ -120,7 +120,7 @@ internal sealed class DrainPlan(
             : volume.Attachment?.Node == member.Name;
         return isAttached &&
             (member.IsLeaving || member.HasNewHost ||
-                (member.View.IsReachable && !staying.Contains(volume.Name)));
+                (member.View.IsRunning() && !staying.Contains(volume.Name)));
     }
 
     private IEnumerable<VolumeView> VolumesOn(Member member) => cluster.Volumes.Where(volume =>
@@ -300,7 +300,7 @@ internal sealed class DrainPlan(
 
     // Of any volume, because a replica that has just left this node hands its snapshots over afterwards.
     private string? SnapshotObstacle(Member member) =>
-        member is { NeedsGuard: true, View.IsReachable: true } &&
+        member.NeedsGuard && member.View.IsRunning() &&
         cluster.Volumes.FirstOrDefault(one => one.Snapshots?.AtRisk > 0) is { } volume
             ? $"a snapshot of volume {volume.Name} has too few copies; see 'qublk snapshot list'" : null;
 

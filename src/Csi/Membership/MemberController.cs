@@ -107,7 +107,7 @@ internal sealed class MemberController(ControllerContext context, string release
         NodeSelection? daemons)
     {
         long now = context.Time.GetTimestamp();
-        _silentSince = cluster.Nodes.Where(node => !node.IsReachable)
+        _silentSince = cluster.Nodes.Where(node => !node.IsRunning())
             .ToDictionary(node => node.Id, node => _silentSince.GetValueOrDefault(node.Id, now));
         ILookup<string, KubeNode> hosts = state.Nodes.Values.ToLookup(NameOf, StringComparer.Ordinal);
         (string[] hosted, string[] cordoned) = (NamesIn(template, Hosted), NamesIn(template, Cordoned));

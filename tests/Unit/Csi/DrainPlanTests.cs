@@ -251,6 +251,17 @@ public sealed class DrainPlanTests
     }
 
     [Fact]
+    public void ANodeBehindABrokenLinkStillServesItsVolume()
+    {
+        _volume = _volume with { Attachment = new() { Node = "d", Epoch = 1, Stage = null } };
+        Cordon('d');
+        _members['d'] = _members['d'] with { View = _members['d'].View with { IsReachable = false } };
+        Assert.Equal(Goes, Plan('d'));
+        _members['d'] = _members['d'] with { View = _members['d'].View with { Unreached = ["a"] } };
+        Assert.Equal("volume v is still attached to it", Plan('d'));
+    }
+
+    [Fact]
     public void AVoterWithoutALogHoldsTheDrainOfAnother()
     {
         _members['b'] = _members['b'] with { View = _members['b'].View with { LogProblem = "no space" } };

@@ -28,6 +28,9 @@ internal static class WitnessScenarios
         new("pair-without-witness", "healthy", WithoutWitness(Pair)),
         new("pair-without-witness-never", "healthy", Never(WithoutWitness(Pair))),
         new("pair-without-witness-waits", "suspended", WithoutWitness(Pair).Away("beta").NoLeader()),
+        new("pair-link-to-witness-broken", "healthy", Pair
+            .Node("alpha", node => node with { Unreached = ["gamma"] })
+            .Node("gamma", node => node with { Unreached = ["alpha"] })),
         new("pair-about-to-exclude", "suspended", Pair.Away("beta")),
         new("pair-excluding", "suspended", Pair.Away("beta").Beginning(PrimaryStage.Claiming)),
         new("pair-witness-then-replica", "suspended",
