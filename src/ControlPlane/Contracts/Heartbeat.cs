@@ -41,6 +41,9 @@ internal sealed record Heartbeat
     /// <summary>The nodes it has received heartbeats from, if it is a voter.</summary>
     public required IReadOnlyList<HeardNode> Heard { get; init; }
 
+    /// <summary>Those of <see cref="Heard"/> that do not answer its calls; null for none.</summary>
+    public IReadOnlyList<uint>? Unanswered { get; init; }
+
     /// <summary>The volumes attached to it.</summary>
     public required IReadOnlyList<HeldVolume> Volumes { get; init; }
 

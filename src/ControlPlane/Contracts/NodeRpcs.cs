@@ -42,6 +42,9 @@ internal static class NodeRpcs
     public static Rpc<Nothing, TrustReport> Trust { get; } =
         new("v1/node/trust", s_json.Nothing, s_json.TrustReport);
 
+    /// <summary>Does nothing. Unknown to releases before 0.5.</summary>
+    public static Rpc<Nothing, Nothing> Ping { get; } = new("v1/node/ping", s_json.Nothing, s_json.Nothing);
+
     /// <summary>For the metadata leader. Unknown to releases before 0.5.</summary>
     public static Rpc<AuthorityChange, Nothing> ChangeAuthority { get; } =
         new("v1/node/authority", s_json.AuthorityChange, s_json.Nothing) { Limit = s_long };

@@ -4,14 +4,15 @@ using Ublk.ControlPlane.Metadata;
 namespace Ublk.ControlPlane.Control;
 
 /// <summary>
-/// Finds the broken links of the metadata voters: a voter does not hear a node that another voter goes on
-/// hearing. Heartbeats go only to voters, so nothing is known of a link between two other nodes. Has no
-/// clock: the caller passes monotonic milliseconds.
+/// Finds the broken links of the metadata voters: a voter does not hear, or cannot call, a node that a voter
+/// goes on hearing. Heartbeats go only to voters, so nothing is known of a link between two other nodes. Has
+/// no clock: the caller passes monotonic milliseconds.
 /// </summary>
 internal sealed class LinkWatch(ControlOptions options)
 {
     private readonly Dictionary<uint, (Heartbeat Beat, long AtMs)> _beats = [];
     private readonly List<NodeLink> _told = [];
+    private readonly HashSet<NodeLink> _unmended = [];
     private Dictionary<uint, long> _votesSinceMs = [];
     private Dictionary<NodeLink, Gap> _gaps = [];
     private long? _lastMs;
@@ -48,7 +49,15 @@ internal sealed class LinkWatch(ControlOptions options)
             .ToDictionary(voter => voter, voter => _votesSinceMs.GetValueOrDefault(voter, newSinceMs));
         _lastMs = nowMs;
         _gaps = GapsAt(moment);
-        Broken = LastingAtLeast(options.SilenceMs);
+
+        // A link is not mended by the restart of one of its nodes, so it is not doubted anew.
+        _unmended.UnionWith(LastingAtLeast(options.SilenceMs));
+        _ = _unmended.RemoveWhere(link => Works(link, nowMs) || !moment.Voters.Any(link.Has));
+        Broken =
+        [
+            .. _unmended.Where(link => IsHeard(link.Low, nowMs) && IsHeard(link.High, nowMs))
+                .Union(LastingAtLeast(options.SilenceMs)).OrderBy(link => (link.Low, link.High)),
+        ];
     }
 
     /// <summary>A node's links that have been broken for so long that the cluster acts on it.</summary>
@@ -66,8 +75,7 @@ internal sealed class LinkWatch(ControlOptions options)
         ClusterState state = moment.State;
         List<ControlNote> notes = [];
         _ = _told.RemoveAll(link => !IsMember(state, link.Low) || !IsMember(state, link.High));
-        foreach (NodeLink link in _told.FindAll(link => !_gaps.ContainsKey(link) &&
-            (Hears(link.Low, link.High, moment.NowMs) || Hears(link.High, link.Low, moment.NowMs))))
+        foreach (NodeLink link in _told.FindAll(link => Works(link, moment.NowMs)))
         {
             _ = _told.Remove(link);
             string subject = state.Node(link.High)!.Name;
@@ -88,8 +96,18 @@ internal sealed class LinkWatch(ControlOptions options)
 
     private static bool IsMember(ClusterState state, uint node) => state.Node(node) is { IsMember: true };
 
+    private bool Works(NodeLink link, long nowMs) =>
+        !_gaps.ContainsKey(link) && (Hears(link.Low, link.High, nowMs) || Hears(link.High, link.Low, nowMs));
+
+    private bool IsHeard(uint node, long nowMs) => _beats.Keys.Any(voter => Hears(voter, node, nowMs));
+
     private bool Hears(uint voter, uint node, long nowMs) => _beats.TryGetValue(voter, out var last) &&
-        last.Beat.Heard.Any(one => one.Node == node && nowMs - last.AtMs + one.AgeMs < options.SilenceMs);
+        Reached(last.Beat, ageMs: nowMs - last.AtMs).Contains(node);
+
+    private IEnumerable<uint> Reached(Heartbeat beat, long ageMs) =>
+        from one in beat.Heard
+        where ageMs + one.AgeMs < options.SilenceMs && beat.Unanswered?.Contains(one.Node) != true
+        select one.Node;
 
     private NodeLink[] LastingAtLeast(long limitMs) =>
     [
@@ -123,8 +141,7 @@ internal sealed class LinkWatch(ControlOptions options)
             bool isNew = moment.NowMs - _votesSinceMs[beat.Node] < options.UnheardMs;
             IEnumerable<uint> expected =
                 isNew ? beat.Heard.Select(one => one.Node).Where(heardMs.ContainsKey) : heardMs.Keys;
-            foreach (uint node in expected
-                .Except(beat.Heard.Where(one => one.AgeMs < options.SilenceMs).Select(one => one.Node))
+            foreach (uint node in expected.Except(Reached(beat, ageMs: 0))
                 .Where(node => node != beat.Node && IsMember(moment.State, node) &&
                     IsMember(moment.State, beat.Node)))
             {

@@ -42,6 +42,7 @@ internal sealed class ControlLoop : IAsyncDisposable
         _events = context.Events;
         _time = context.Time;
         _log = operations.Cluster.Log;
+        context.Rpcs.MapOrder(NodeRpcs.Ping, _ => Task.CompletedTask);
         _running = context.WatchAsync("control loop", Task.Run(RunAsync), _ending.Token);
     }
 
@@ -60,6 +61,7 @@ internal sealed class ControlLoop : IAsyncDisposable
     {
         IClusterNode node = _operations.Cluster.Node;
         using var timer = new PeriodicTimer(s_look, _time);
+        var probe = new LinkProbe(node, _ending.Token);
         IReadOnlyList<HeldVolume> held = [];
         long beatAt = 0;
         int beats = 0;
@@ -71,9 +73,13 @@ internal sealed class ControlLoop : IAsyncDisposable
             if (isDue)
             {
                 beatAt = _time.GetTimestamp();
-                held = beats++ % BeatsPerReport == 0 || held.Any(one => !one.IsServed)
-                    ? await node.HeldAsync() : held;
-                Beat(node, held);
+                bool isReportDue = beats++ % BeatsPerReport == 0;
+                held = isReportDue || held.Any(one => !one.IsServed) ? await node.HeldAsync() : held;
+                Heartbeat beat = node.BeatOf(held, isPausing: false);
+                Send(node, beat with
+                {
+                    Unanswered = await probe.LookAsync(HeardNonVoters(node, beat), isReportDue),
+                });
             }
 
             if (isDue || leads)
@@ -96,9 +102,20 @@ internal sealed class ControlLoop : IAsyncDisposable
         }
     }
 
-    private void Beat(IClusterNode node, IReadOnlyList<HeldVolume> held)
+    private NodeRecord[] HeardNonVoters(IClusterNode node, Heartbeat beat)
     {
-        Heartbeat beat = node.BeatOf(held, isPausing: false);
+        ClusterState state = node.Metadata.State;
+        uint[] voters = KeepersOf(state, node.Metadata.Voters);
+        return
+        [
+            .. beat.Heard.Where(one => one.Node != beat.Node && !voters.Contains(one.Node) &&
+                one.AgeMs < node.Control.Options.SilenceMs)
+                .Select(one => state.Node(one.Node)).OfType<NodeRecord>(),
+        ];
+    }
+
+    private void Send(IClusterNode node, Heartbeat beat)
+    {
         Heartbeat brief = beat.WithoutHealthy(node.Metadata.State);
         node.Control.Hear(beat);
         foreach (string voter in OthersOf(node))

@@ -249,7 +249,7 @@ internal sealed class Daemon : IClusterHost, IClusterNode
     {
         if (Cluster.HostAt(voter).Daemon is { Time.IsRunning: true } peer)
         {
-            Network.Send(peer, () => peer.Control.Hear(beat));
+            Network.Send(peer, () => peer.Control.Hear(beat), isHeartbeat: true);
         }
     }
 

@@ -47,9 +47,10 @@ internal sealed class ModelNetwork(Daemon own) : IRpcClient
         World.Random.Next(1, (own.Host.IsLossy || other.IsLossy) && World.Random.OneIn(4) ? 4000 : 8);
 
     /// <summary>Lets something happen in another daemon, unless the message is lost.</summary>
-    public void Send(Daemon to, Action arrive)
+    public void Send(Daemon to, Action arrive, bool isHeartbeat = false)
     {
-        if (!own.Time.IsDead && own.Host.Reaches(to.Host))
+        if (!own.Time.IsDead && (own.Host.Reaches(to.Host) ||
+            (isHeartbeat && World.Check<LinkCheck>().PassesHeartbeat(own.Host, to.Host))))
         {
             to.Time.After(to == own ? 1 : LatencyTo(to.Host), arrive);
         }
@@ -117,7 +118,9 @@ internal sealed class ModelNetwork(Daemon own) : IRpcClient
 
             peer.AtDeath.Remove(reset);
             own.AtDeath.Remove(closed);
-            _ = cancelling.Unregister();
+
+            // The reply may be lost, so the caller can cancel until it has arrived.
+            arrive += () => cancelling.Unregister();
             peer.Network.Send(own, Breaks(to) ? GiveUp : arrive);
         }
     }

@@ -7,13 +7,20 @@ namespace Ublk.ControlSim;
 internal sealed class LinkCheck(World world) : Check
 {
     private readonly HashSet<string> _named = new(StringComparer.Ordinal);
+    private bool _isOneWay;
     private bool _isMended;
 
     /// <summary>The hosts of the link, the older node first; null until it breaks.</summary>
     public (Host Low, Host High)? Ends { get; private set; }
 
+    /// <summary>Whether the link fails only in one direction, so that a voter still hears a host.</summary>
+    public bool PassesHeartbeat(Host from, Host to) =>
+        _isOneWay && !_isMended && !from.IsCutOff && !to.IsCutOff && !from.Cluster.Voters.Contains(from) &&
+        (Ends == (from, to) || Ends == (to, from));
+
     public void Break(Host one, Host other)
     {
+        _isOneWay = world.Random.OneIn(3);
         Ends = one.Id < other.Id ? (one, other) : (other, one);
         Ends.Value.Low.Unreached.Add(Ends.Value.High);
     }

@@ -76,6 +76,21 @@ public sealed class BrokenLinkTests
     }
 
     [Fact]
+    public void ALinkIsStillBrokenAtTheFirstHeartbeatsAfterARestart()
+    {
+        _ = _broken.Add(new(2, 3));
+        Pass(6000);
+        _ = _dead.Add(2);
+        Pass(12_000);
+        Assert.Empty(_nodes[1].BrokenLinks);
+
+        _dead.Clear();
+        _nodes[2] = new ClusterController(2, new ControlOptions());
+        Pass(2 * ControlOptions.PeriodMs);
+        Assert.Equal([new(2, 3)], _nodes[1].BrokenLinks);
+    }
+
+    [Fact]
     public void TheLeadStaysIfNoVoterReachesMore()
     {
         _broken.UnionWith([new(1, 4), new(2, 4), new(3, 5)]);
