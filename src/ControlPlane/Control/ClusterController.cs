@@ -252,9 +252,9 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         NodeRecord? from = moment.State.Node(attachment.Node);
         string host = from?.Name ?? $"{attachment.Node}";
         string cause = $"node {host}, which has volume {volume.Name}, is {trouble}";
-        NodeRecord? to = null;
-        string? problem = FailoverRules.ProblemOf(volume, standby?.Node ?? 0, moment.UnixMs) ??
-            Hosts.Choose(moment, volume, moment.BrokenLinks ?? BrokenLinks, Stuck.FailedFor(volume), out to);
+        string? problem = Hosts.Choose(
+            moment, volume, moment.BrokenLinks ?? BrokenLinks, Stuck.FailedFor(volume), out NodeRecord? to) ??
+            FailoverRules.ProblemOf(volume, standby?.Node ?? 0, moment.UnixMs);
         if (problem is not null || to is null)
         {
             Tell(volume.Name, new ControlNote("failover-waits", volume.Name, $"{cause}; {problem}"), notes);

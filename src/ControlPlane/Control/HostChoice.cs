@@ -70,7 +70,7 @@ internal sealed class HostChoice(NodeWatch watch)
         if (failed.Contains(attachment.Node) && watch.IsThere(attachment.Node, nowMs) &&
             (failed.Count >= MostHosts || fit.All(node => failed.Contains(node.Id))))
         {
-            return $"no further node is tried; see 'qublk volume show {volume.Name}'";
+            return $"no further node is tried; see 'qublk volume explain {volume.Name}'";
         }
 
         IReadOnlyList<int> inSync = watch.BeatOf(attachment.Node)?.Of(volume)?.InSync ?? [];
@@ -82,6 +82,9 @@ internal sealed class HostChoice(NodeWatch watch)
             .ThenByDescending(node => HasPath(volume, node.Id))
             .ThenBy(node => volume.Replicas.Count(
                 replica => watch.IsThere(replica.Node, nowMs) && !Reaches(node, replica)))
+
+            // A host may have failed for a broken link, and only those of voters are known.
+            .ThenBy(node => failed.Count > 0 && !moment.Voters.Contains(node.Id))
             .ThenByDescending(node => RankOf(volume, node.Id, inSync))
             .ThenByDescending(node => watch.AliveMs(node.Id, nowMs) >= SteadyMs)
             .ThenBy(node => _attachments.GetValueOrDefault(node.Id))

@@ -231,7 +231,7 @@ internal static class AttachmentCauses
             yield return Findings.Of(FindingCode.FrontendMissing, Severity.Warning,
                 $"volume {s.Volume} is served on node {s.AttachedNode}, but {what} available" +
                 $"{Phrase.InParentheses(view?.Problem)}: clients cannot reach it that way. Check the " +
-                "daemon's log on that node.",
+                "daemon's log on that node, remove the cause, and then detach and attach the volume.",
                 OperatorCommand.Journal(s.AttachedNode!));
         }
     }
