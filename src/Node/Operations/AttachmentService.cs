@@ -88,7 +88,17 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
             await cluster.DetachAsync(volume, attachment, request.IsForced, cancellationToken);
         }
 
-        return await cluster.ChangedVolumeAsync(volume, cancellationToken);
+        // A failover is quicker than the wait for a silent node.
+        VolumeView view = await cluster.ChangedVolumeAsync(volume, cancellationToken);
+        if (request is { IsForced: true, Holder: null } && view.Attachment is { } next &&
+            cluster.Metadata.State.VolumeWithId(record.Id)?.Attachment is { IsTemporary: false })
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"volume {volume} was attached to node {next.Node} meanwhile",
+                $"to detach it there, run: qublk volume detach {volume}");
+        }
+
+        return view;
     }
 
     public async Task<VolumeView> MoveAsync(

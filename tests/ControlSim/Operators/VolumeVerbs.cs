@@ -7,9 +7,7 @@ internal static class VolumeVerbs
     [
         new("attach", 3, step => AttachAsync(step, step.Prefer(one => one.Attachment is null), false)),
         new("takeover", 1, step => AttachAsync(step, step.Prefer(IsUsed), takesOver: true)),
-        new("detach", 3, step => step.ChangeAsync(
-            VolumeApi.DetachVolume.For(step.Prefer(IsUsed)), new(step.Random.OneIn(3)),
-            now => !IsUsed(now) || now.Epoch != step.Volume.Epoch)),
+        new("detach", 3, DetachAsync),
         new("move", 2, step => step.ChangeAsync(
             VolumeApi.MoveVolume.For(step.Prefer(IsUsed)), new(step.Node.Name),
             now => step.AttachmentOnNode(now) is not null)),
@@ -148,6 +146,16 @@ internal static class VolumeVerbs
         long bytes = Math.Min(Block.Most * Block.Bytes, step.Volume.Configuration.SizeBytes + Block.Bytes);
         return step.ChangeAsync(
             VolumeApi.ResizeVolume.For(step.Name), new(bytes), now => now.Configuration.SizeBytes >= bytes);
+    }
+
+    // A node that answers detaches the volume itself, and its successor's commit may overtake its own.
+    private static Task DetachAsync(Step step)
+    {
+        string name = step.Prefer(IsUsed);
+        bool isForced = step.Random.OneIn(3);
+        return step.ChangeAsync(
+            VolumeApi.DetachVolume.For(name), new(isForced),
+            now => !IsUsed(now) || (!isForced && now.Epoch != step.Volume.Epoch));
     }
 
     private static async Task ShareAsync(Step step)
