@@ -60,6 +60,12 @@ internal static class ClusterCommands
             output.Say($"each voter's disk has held the access of standby {standby}; replace it in the " +
                 $"source cluster, and then run: qublk standby set {standby} --from ACCESS");
         }
+
+        foreach (string volume in rotation.NvmeVolumes)
+        {
+            output.Say($"each node's disk has held the NVMe secret of volume {volume}; detach the volume, " +
+                "and attach it with a new --nvme-secret");
+        }
     }
 
     private static async Task<int> SetAsync(AdminSession session, ClusterChange change)

@@ -47,4 +47,6 @@ internal sealed record ClusterView
 /// <summary>What is left to do after the authority was replaced.</summary>
 /// <param name="Accesses">The accesses whose files still trust the old authorities.</param>
 /// <param name="Standbys">The standbys whose access files every voter has stored.</param>
-internal sealed record RotationView(IReadOnlyList<string> Accesses, IReadOnlyList<string> Standbys);
+/// <param name="NvmeVolumes">The volumes whose NVMe secrets every node has stored.</param>
+internal sealed record RotationView(
+    IReadOnlyList<string> Accesses, IReadOnlyList<string> Standbys, IReadOnlyList<string> NvmeVolumes);

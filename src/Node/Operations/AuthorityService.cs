@@ -42,7 +42,8 @@ internal sealed class AuthorityService(ClusterAccess cluster, NodeService nodes,
             "the cluster has a new certificate authority, and trusts the old ones no more");
         return new RotationView(
             [.. state.Accesses.Select(access => access.Name)],
-            [.. state.Standbys.Select(standby => standby.VolumesIn(state)[0].Name)]);
+            [.. state.Standbys.Select(standby => standby.VolumesIn(state)[0].Name)],
+            [.. state.Volumes.Where(volume => volume.Nvme?.Key is not null).Select(volume => volume.Name)]);
     }
 
     private async Task<ClusterState> ChangeAsync(AuthorityChange change, CancellationToken cancellationToken)

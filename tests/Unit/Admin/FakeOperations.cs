@@ -75,7 +75,8 @@ internal sealed partial class FakeOperations
             "plan balance", [new ReplicaMoveView("web", 2, "a", "b", 1 << 30)], call));
         routes.Map(NodeApi.BalanceNodes, call => DoAsync("balance", NextJob(), call));
         routes.Map(NodeApi.RemoveNode, call => DoAsync($"remove {call.Node}", Cluster.Nodes[0], call));
-        routes.Map(ClusterApi.RotateCluster, call => DoAsync("rotate", new RotationView(["ci"], []), call));
+        routes.Map(
+            ClusterApi.RotateCluster, call => DoAsync("rotate", new RotationView(["ci"], [], []), call));
         routes.Map(NodeApi.RotateNode, call => DoAsync($"rotate {call.Node}", Cluster.Nodes[0], call));
         routes.Map(NodeApi.MoveNode,
             (call, request) => DoAsync($"address {call.Node} {Text(request)}", Cluster.Nodes[0], call));
