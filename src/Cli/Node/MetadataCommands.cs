@@ -6,6 +6,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Raft;
+using Ublk.Node.Peers;
 
 namespace Ublk.Cli.Node;
 
@@ -102,6 +103,14 @@ internal static class MetadataCommands
             MetadataFound found = await LookAsync(directory);
             bool isFromCopy = parse.GetValue(s_fromCopy);
             RequireSource(directory, found, isFromCopy);
+            if (isFromCopy &&
+                await new SavedStateFetch(directory, TimeProvider.System).LeaderAsync() is { } leader)
+            {
+                throw new CommandException(ExitCode.Busy,
+                    $"the metadata needs no recovery: it is led by {Text(found.State, [leader])}",
+                    "start this node's daemon, which follows that leader");
+            }
+
             MetadataReport report = Report(identity, found);
             if (isFromCopy && !output.IsJson)
             {
@@ -166,7 +175,7 @@ internal static class MetadataCommands
             string problem = others.Length < found.Voters.Count ? $"node {self.Name} has lost its log"
                 : $"node {self.Name} is not a metadata voter and has only a cached copy";
             string first = others is [] ? "no other voter is known, so"
-                : $"recover on one of the voters: {Text(others)}. If none has a usable log,";
+                : $"recover on one of the voters: {Text(found.State, others)}. If none has a usable log,";
             throw new CommandException(ExitCode.BadImage,
                 found.LogProblem ?? problem, $"{first} run: {LogFault.RecoveryFromCopy(directory.Root)}");
         }
@@ -268,6 +277,11 @@ internal static class MetadataCommands
     private static string Text(IReadOnlyList<string> voters) =>
         voters.Count > 0 ? string.Join(", ", voters) : "none known";
 
+    // The log knows a node by its first address, which a replacement does not have.
+    private static string Text(ClusterState state, IEnumerable<string> voters) => Phrase.And(voters.Select(
+        voter => state.Nodes.LastOrDefault(node => VoterPlan.AddressOf(node) == voter) is { } node
+            ? $"node {node.Name}" : voter));
+
     private static void Confirm(MetadataReport report)
     {
         if (Console.IsInputRedirected)
@@ -300,12 +314,12 @@ internal static class MetadataCommands
             return;
         }
 
-        output.Say($"{now.Address} is the only voter of the metadata now, at revision {now.Revision}.");
+        output.Say($"This node is the only voter of the metadata now, at revision {now.Revision}.");
         string[] others = [.. before.Voters.Where(voter => voter != before.Address)];
         if (others.Length > 0)
         {
             output.Say(
-                $"Start this node first. A former voter ({Text(others)}) gives up its role automatically " +
+                $"Start this node first. A former voter ({Text(state, others)}) gives up its role " +
                 "if it can reach this node when it starts; otherwise move its DATA/metadata/raft " +
                 "elsewhere before starting it. Leave this node's log where it is. Remove permanently lost " +
                 "nodes from the cluster. Once the cluster has three nodes, it gets three voters again.");

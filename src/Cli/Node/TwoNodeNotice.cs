@@ -31,8 +31,7 @@ internal static class TwoNodeNotice
                     until the node returns or an operator accepts its loss. Nothing fails over.
                     With '--degrade auto', {voter.Name} can go on alone, but the other node cannot.
                   Only {voter.Name} keeps the metadata: while it is down, nothing can be attached or changed.
-                    Keep a copy of its data directory, without 'replicas', or the loss of its disk ends the
-                    cluster.
+                    After the loss of its disk, the other node needs 'qublk metadata recover --from-copy'.
                   To go on with one node, add a small third machine:
                     qublk node join TOKEN --address HOST --witness
                 """;

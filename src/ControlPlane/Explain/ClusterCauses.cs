@@ -36,7 +36,7 @@ internal static class ClusterCauses
     }
 
     private static IEnumerable<Finding> VoterFailed(VolumeSituation s) =>
-        s.Voters.Where(node => node.LogProblem is not null).Select(node => Findings.Of(
+        s.Facts.Nodes.Where(node => node.LogProblem is not null).Select(node => Findings.Of(
             FindingCode.VoterFailed, Severity.Warning,
             $"node {node.Name} does not vote on the metadata, because its log does not run: " +
             $"{Phrase.OneLine(node.LogProblem!)}. I/O is not affected.",

@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using Ublk.Common;
 using Ublk.ControlPlane.Raft;
 
 namespace Ublk.ControlPlane.Metadata;
@@ -16,9 +17,27 @@ internal sealed partial class ClusterMetadata
     private static readonly TimeSpan s_longestRetryPause = TimeSpan.FromSeconds(30);
 
     private volatile LogFault? _fault;
+    private volatile LogFault? _invitationFault;
 
-    public LogFault? LogFault => _part is null && Voters.Contains(_options.Address, StringComparer.Ordinal)
-        ? _fault ?? LogFault.Missing(_files.LogPath) : null;
+    public LogFault? LogFault
+    {
+        get
+        {
+            if (_part is not null)
+            {
+                return null;
+            }
+
+            IReadOnlyList<string> voters = Voters;
+            if (voters.Contains(_options.Address, StringComparer.Ordinal))
+            {
+                return _fault ?? LogFault.Missing(_files.LogPath);
+            }
+
+            // A repair that has failed half-way leaves two voters, of which neither may fail.
+            return voters.Count == 2 ? _invitationFault : null;
+        }
+    }
 
     // Without a saved state the node would not know its volumes, and a program that is too old must not run.
     private async Task BeginOrSuspendAsync(CancellationToken cancellationToken)
@@ -31,6 +50,13 @@ internal sealed partial class ClusterMetadata
             _kept is not null && !Faulted.IsCompleted)
         {
             Suspend(failure);
+        }
+        catch (RaftException damage) when (_kept is null && _options.Addresses?.Contacts.Length > 1)
+        {
+            // The service manager starts a daemon again that ends with this code.
+            throw new CommandException(ExitCode.Failure,
+                $"{damage.Message.TrimEnd('.')}, and no other node has sent the metadata",
+                "keep the files, and start the daemon of another node");
         }
     }
 
@@ -58,6 +84,11 @@ internal sealed partial class ClusterMetadata
         while (true)
         {
             await PauseAsync(pause, _ending.Token);
+            if (Voters.Count != 2)
+            {
+                _invitationFault = null;
+            }
+
             if (_fault is null)
             {
                 pause = s_longestPause;

@@ -57,6 +57,7 @@ internal sealed partial class ClusterMetadata
             catch (Exception failure) when (
                 failure is IOException or UnauthorizedAccessException or SocketException)
             {
+                _invitationFault = LogFault.Of(failure);
                 throw new MetadataException(MetadataError.Unavailable,
                     $"{_options.Address} cannot take part in the log: {failure.Message}", failure);
             }
@@ -102,6 +103,13 @@ internal sealed partial class ClusterMetadata
             throw new RaftException(RaftError.Directory, $"files of the log in {_files.LogPath} are missing");
         }
 
+        // An only voter would lead with an empty log, and no other could tell that it has lost its entries.
+        if (voters.Count == 1 && IsAmong(voters) && State.Cluster.Length > 0 &&
+            RaftDirectory.IsEmpty(_files.LogPath))
+        {
+            throw new RaftException(RaftError.Directory, $"the log in {_files.LogPath} has lost its entries");
+        }
+
         await TakePartAsync(isFirst, cancellationToken);
     }
 
@@ -135,7 +143,7 @@ internal sealed partial class ClusterMetadata
             machine, cancellationToken);
         machine.Publish();
         _part = new Part(log, machine);
-        _fault = null;
+        _fault = _invitationFault = null;
         Background.Start("watch of the metadata's log", CloseOnFaultAsync(_part), _ending.Token);
         if (isNew)
         {
@@ -160,7 +168,7 @@ internal sealed partial class ClusterMetadata
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
-            _fault = LogFault.Of(failure);
+            _fault = _invitationFault = LogFault.Of(failure);
             throw new MetadataException(MetadataError.Unavailable,
                 $"{_options.Address} cannot remove its copy of the log: {failure.Message}", failure);
         }
@@ -194,7 +202,7 @@ internal sealed partial class ClusterMetadata
     }
 
     // Only the leader's reply after a read barrier counts, because it includes all earlier commits. Another
-    // node's view may be older than this node's.
+    // node's view may be older than this node's. A leader that has missed a recovery does not count.
     private async Task<bool> IsNoVoterAsync(
         IReadOnlyList<EndPoint> voters, CancellationToken cancellationToken)
     {
@@ -209,8 +217,12 @@ internal sealed partial class ClusterMetadata
         {
             try
             {
-                _ = await BarrierAsync(new Way(leader), both.Token);
-                if (await LookAsync(leader, both.Token) is { Voters.Count: > 0 } view &&
+                ulong revision = await BarrierAsync(new Way(leader), both.Token);
+                if (revision + (SkipRevisions.Farthest / 2) < State.Revision)
+                {
+                    _logger.LeaderIsOld(leader, revision, State.Revision);
+                }
+                else if (await LookAsync(leader, both.Token) is { Voters.Count: > 0 } view &&
                     AcceptView(leader, view))
                 {
                     return !view.Voters.Contains(_options.Address, StringComparer.Ordinal);

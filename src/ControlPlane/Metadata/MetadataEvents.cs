@@ -40,6 +40,12 @@ internal static partial class MetadataEvents
         "answer")]
     public static partial void IsOld(this ILogger logger, ulong revision, Exception failure);
 
+    [LoggerMessage(Level = LogLevel.Error,
+        Message = "{Leader} leads a log that ends at revision {Revision}, but this node has seen revision " +
+        "{Seen}, and keeps its own log. That leader has missed a recovery: stop the former voters, and " +
+        "move their directories metadata/raft elsewhere")]
+    public static partial void LeaderIsOld(this ILogger logger, string leader, ulong revision, ulong seen);
+
     [LoggerMessage(Level = LogLevel.Warning, Message = "No leader of the metadata is known; {Reason}")]
     public static partial void NoLeader(this ILogger logger, string reason);
 

@@ -100,6 +100,14 @@ internal sealed class RaftDirectory : IDisposable
     /// <summary>Whether the identity file exists, which is written last and deleted last.</summary>
     public static bool IsComplete(string path) => File.Exists(Path.Combine(path, IdentityName));
 
+    /// <summary>Whether a complete directory that is not in use has no entry and no snapshot.</summary>
+    /// <exception cref="RaftException">It is damaged.</exception>
+    public static bool IsEmpty(string path)
+    {
+        using RaftDirectory directory = Open(path, self: null);
+        return directory.ReadCheckpoint().Last == 0 && !File.Exists(directory.SnapshotPath);
+    }
+
     /// <summary>
     /// Initializes a new directory. The library treats an empty checkpoint as a new log; writing an explicit
     /// one means that an empty file is always corruption.

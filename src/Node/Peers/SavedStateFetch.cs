@@ -30,8 +30,9 @@ internal sealed class SavedStateFetch(NodeDirectory directory, TimeProvider time
         }
 
         _ = Directory.CreateDirectory(directory.MetadataPath);
-        if (await FetchAsync(seeds) is { } fetched)
+        if ((await AskAllAsync(seeds)).MaxBy(view => view.State.Revision) is { } best)
         {
+            var fetched = new MetadataView(best.State, best.Voters, null);
             try
             {
                 _files.WriteView(fetched);
@@ -49,13 +50,17 @@ internal sealed class SavedStateFetch(NodeDirectory directory, TimeProvider time
             // The service manager starts a daemon again that ends with this code.
             throw new CommandException(ExitCode.Failure,
                 $"{_files.ViewPath} is damaged or missing, and no other node has sent the metadata",
-                "start the daemon of another node; if its address is new, name it with --peers");
+                "start the daemon of another node; if one runs, name its address with --peers");
         }
 
         return null;
     }
 
-    private async Task<MetadataView?> FetchAsync(IReadOnlyList<string> seeds)
+    /// <summary>The leader that a running node names, unless it is this node; null for none.</summary>
+    public async Task<string?> LeaderAsync() => (await AskAllAsync([])).Select(view => view.Leader)
+        .FirstOrDefault(leader => leader is not null && leader != directory.Identity!.Address);
+
+    private async Task<IEnumerable<MetadataView>> AskAllAsync(IReadOnlyList<string> seeds)
     {
         NodeIdentity self = directory.Identity!;
         IEnumerable<string> known = new AddressBook(directory.MetadataPath, () => ClusterState.Empty).Contacts
@@ -63,7 +68,7 @@ internal sealed class SavedStateFetch(NodeDirectory directory, TimeProvider time
         var credentials = new NodeCredentials(directory, () => ClusterState.Empty, time);
         MetadataView?[] views = await Task.WhenAll(seeds.Concat(known).Distinct(StringComparer.Ordinal)
             .Take(MostAsked).Select(address => AskAsync(address, credentials)));
-        return views.Where(view => view?.State.Cluster == self.Cluster).MaxBy(view => view!.State.Revision);
+        return views.OfType<MetadataView>().Where(view => view.State.Cluster == self.Cluster);
     }
 
     private async Task<MetadataView?> AskAsync(string address, NodeCredentials credentials)
@@ -75,8 +80,7 @@ internal sealed class SavedStateFetch(NodeDirectory directory, TimeProvider time
             using var way = new PeerHttp(address, credentials.Tls.Certificate(), Identify);
             ViewReply reply =
                 await way.AskAsync(PeerRoutes.View, null, PeerJson.Default.ViewReply, late.Token);
-            return reply.ToView(ClusterState.Empty) is { } view
-                ? new MetadataView(view.State, view.Voters, null) : null;
+            return reply.ToView(ClusterState.Empty);
         }
         catch (Exception silent) when (silent is PeerHttpException or OperationCanceledException)
         {

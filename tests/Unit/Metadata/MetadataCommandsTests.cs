@@ -46,7 +46,7 @@ public sealed class MetadataCommandsTests
         (int done, string told, _) = await RunAsync("metadata", "recover", "--data", data, "--yes");
         Assert.Equal(0, done);
         Assert.Contains("is the only voter", told, StringComparison.Ordinal);
-        Assert.Contains(cluster.First.Address, told, StringComparison.Ordinal);
+        Assert.Contains($"node {cluster.First.Specification.Name}", told, StringComparison.Ordinal);
         MetadataReport after = await ReportAsync("metadata", "show", "--data", data, "--json");
         Assert.True(after.Revision > before.Revision + SkipRevisions.Farthest);
         Assert.Equal([node.Address], after.Voters, StringComparer.Ordinal);
@@ -69,7 +69,7 @@ public sealed class MetadataCommandsTests
 
         string data = MakeNodeOf(client);
         await RefusedAsync(ExitCode.BadImage, $"is not a metadata voter", data);
-        await RefusedAsync(ExitCode.BadImage, cluster.First.Address, data);
+        await RefusedAsync(ExitCode.BadImage, $"node {cluster.First.Specification.Name}", data);
         MetadataReport seen = await ReportAsync("metadata", "show", "--data", data, "--json");
         Assert.Equal((2, null), (seen.Nodes, seen.LastIndex));
 
