@@ -20,7 +20,7 @@ public sealed class JobTests
             await beta.DoAsync("volume", "create", "idle", "--size", "8M", "--node", "gamma");
             await beta.DoAsync("volume", "attach", "db", "--nbd");
             await using BlockLoad load = await BlockLoad.StartAsync(beta.SocketOf("db"), "db");
-            TestNode leader = await LeaderAsync(cluster);
+            TestNode leader = await cluster.LeaderAsync(cluster.Beta);
 
             // While their target is down, the jobs cannot end before their leader does.
             await delta.KillAsync();
@@ -157,7 +157,7 @@ public sealed class JobTests
     private static async Task DrainAsync(TestCluster cluster)
     {
         await WriteLatency.FillAsync(cluster.Beta, "db", "--offset=64m", "--size=192m");
-        TestNode leader = await LeaderAsync(cluster);
+        TestNode leader = await cluster.LeaderAsync(cluster.Beta);
         string drain = await leader.BeginAsync("node", "drain", "gamma");
         await TestCluster.UntilVolumeAsync(
             leader, "db", volume => volume.GetProperty("replicas").EnumerateArray().Any(
@@ -170,14 +170,5 @@ public sealed class JobTests
         Assert.Equal(
             "beta delta alpha",
             string.Join(' ', TestCluster.HoldersOf((await cluster.Beta.VolumeAsync("db"))!.Value)));
-    }
-
-    private static async Task<TestNode> LeaderAsync(TestCluster cluster)
-    {
-        string? name = null;
-        await TestCluster.UntilAsync(
-            cluster.Beta, status => (name = status.Member("leader")?.GetString()) is not null,
-            "has a leader");
-        return cluster.Nodes.Single(node => node.Name == name);
     }
 }

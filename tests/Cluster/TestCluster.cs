@@ -254,6 +254,20 @@ internal sealed class TestCluster : IAsyncDisposable
             () => $"not so at {node.Name}: {what}; it says {last?.ToString() ?? "nothing"}");
     }
 
+    /// <summary>Waits until a node names a leader of the metadata, and returns that leader.</summary>
+    /// <param name="asked">Null for alpha.</param>
+    public async Task<TestNode> LeaderAsync(TestNode? asked = null)
+    {
+        string? name = null;
+        await UntilAsync(
+            asked ?? Alpha, status => (name = status.Member("leader")?.GetString()) is not null, "is led");
+        return Nodes.Single(node => node.Name == name);
+    }
+
+    /// <summary>Waits until the metadata takes a change from a node.</summary>
+    public static Task UntilChangedAsync(TestNode node) => Wait.UntilAsync(
+        async () => (await node.AskAsync("token", "create")).Code == 0, () => "the metadata takes no change");
+
     /// <summary>Waits until another node says that this one does not answer.</summary>
     public Task UntilMissedAsync(TestNode away) => UntilAsync(
         Nodes.First(node => node != away), status => status.GetProperty("nodes").EnumerateArray().Any(node =>

@@ -20,8 +20,7 @@ public sealed class WrongClockTests
         await cluster.GuardAsync(async () =>
         {
             byte[] bytes = await ServeAsync(cluster.Alpha);
-            string? name = (await cluster.Alpha.StatusAsync()).GetProperty("leader").GetString();
-            TestNode leader = cluster.Nodes.Single(one => one.Name == name);
+            TestNode leader = await cluster.LeaderAsync();
 
             // The second renewal shows that the daemon has also looked at its authority.
             await RenewInAsync(leader, 13 * s_year);

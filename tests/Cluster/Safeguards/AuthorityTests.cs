@@ -64,8 +64,7 @@ public sealed class AuthorityTests
             await alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 2 * Mebibyte });
             byte[] bytes = await alpha.FillAsync("db", 2, seed: 1);
             string real = Assert.Single(AuthoritiesOf(alpha));
-            string? name = (await alpha.StatusAsync()).GetProperty("leader").GetString();
-            TestNode leader = cluster.Nodes.Single(one => one.Name == name);
+            TestNode leader = await cluster.LeaderAsync();
             leader.MoveClock(TimeSpan.FromDays(13 * 365));
             await Wait.UntilAsync(
                 () => cluster.Nodes.All(node => !AuthoritiesOf(node).Contains(real, StringComparer.Ordinal)),

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using System.Text.Json;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Ublk.Tests.Cluster.Snapshots;
@@ -14,9 +13,11 @@ public sealed class BrokenLinkTests
 {
     public BrokenLinkTests() => Assert.SkipUnless(Signals.IsRoot, "network namespaces need root");
 
-    [Fact]
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
     [Trait("Kind", "Long")]
-    public Task FailoversAndRebuildsGoOnWithoutALinkOfTheLeader() => ApartAsync(5, async cluster =>
+    public Task FailoversAndRebuildsGoOnWithoutTheLeadersLink(bool oneWay) => ApartAsync(5, async cluster =>
     {
         (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
         (TestNode delta, TestNode epsilon) = (cluster.Nodes[3], cluster.Nodes[4]);
@@ -28,8 +29,17 @@ public sealed class BrokenLinkTests
         // No node with a replica may then attach the detached volume for its rebuild.
         await beta.DoAsync("node", "cordon", "beta");
         await beta.DoAsync("node", "cordon", "delta");
-        TestNode leader = await LeaderAsync(cluster);
-        cluster.Network.Link(cluster.Nodes.ToList().IndexOf(leader), 3, isUp: false);
+        TestNode leader = await cluster.LeaderAsync();
+        int leading = cluster.Nodes.ToList().IndexOf(leader);
+        if (oneWay)
+        {
+            await cluster.Network.BlockCallsAsync(leading, 3);
+        }
+        else
+        {
+            cluster.Network.Link(leading, 3, isUp: false);
+        }
+
         await epsilon.KillAsync();
         await leader.UntilLoggedAsync(
             $"gives up the lead of the metadata, because the link between nodes {leader.Name} and delta");
@@ -51,7 +61,7 @@ public sealed class BrokenLinkTests
     [Fact]
     public Task NoNodeMayStopWhileTheOtherTwoDoNotReachEachOther() => ApartAsync(3, async cluster =>
     {
-        TestNode leader = await LeaderAsync(cluster);
+        TestNode leader = await cluster.LeaderAsync();
         int[] others = [.. Enumerable.Range(0, 3).Where(at => cluster.Nodes[at] != leader)];
         await leader.ServeAsync("db", "--failover", "auto");
         cluster.Network.Link(others[0], others[1], isUp: false);
@@ -71,6 +81,20 @@ public sealed class BrokenLinkTests
         await Wait.UntilAsync(
             async () => (await leader.AskAsync("node", "maintain", leader.Name)).Code == 0,
             () => "the node cannot be maintained");
+    });
+
+    [Fact]
+    public Task AForcedDetachThatAFailoverOvertakesIsNoSuccess() => ApartAsync(3, async cluster =>
+    {
+        TestNode leader = await cluster.LeaderAsync();
+        int host = leader == cluster.Alpha ? 1 : 0;
+        await cluster.Nodes[host].ServeAsync("db", "--failover", "auto");
+        cluster.Network.Plug(host, isIn: false);
+        Outcome detach = await leader.AskAsync("volume", "detach", "db", "--force", "--yes");
+
+        // The failover nearly always comes first, but a slow host may turn the order round.
+        bool isAttached = (await leader.VolumeAsync("db"))?.Member("attachment") is not null;
+        Assert.True(isAttached == (detach.Code != 0), $"attached: {isAttached}, after {detach}");
     });
 
     // No heartbeat crosses the link between two nodes that do not vote, so only the attempt shows it.
@@ -121,18 +145,6 @@ public sealed class BrokenLinkTests
         });
     }
 
-    private static async Task ApartAsync(int nodes, Func<TestCluster, Task> test)
-    {
-        await using TestCluster cluster =
-            await TestCluster.StartAsync(nodes, isApart: true, set: node => node.Settings["rebuild"] = "1m");
-        await cluster.GuardAsync(() => test(cluster));
-    }
-
-    private static async Task<TestNode> LeaderAsync(TestCluster cluster)
-    {
-        JsonElement? leader = null;
-        await TestCluster.UntilAsync(
-            cluster.Alpha, status => (leader = status.Member("leader")) is not null, "a voter leads");
-        return cluster.Nodes.Single(node => node.Name == leader?.GetString());
-    }
+    private static Task ApartAsync(int nodes, Func<TestCluster, Task> test) =>
+        Trials.ApartAsync(test, nodes, node => node.Settings["rebuild"] = "1m");
 }

@@ -35,7 +35,7 @@ public sealed class FailedLogTests
 
             // Only the two repaired voters are left.
             await alpha.KillAsync();
-            await UntilChangedAsync(beta);
+            await TestCluster.UntilChangedAsync(beta);
         });
     }
 
@@ -69,7 +69,7 @@ public sealed class FailedLogTests
             await load.GoOnAsync(200);
             await Task.WhenAll(cluster.Nodes.Select(node => SetAttributeAsync(node, "-i")));
             await TestCluster.UntilAsync(alpha, status => Voting(status) == 3, "all vote again");
-            await UntilChangedAsync(alpha);
+            await TestCluster.UntilChangedAsync(alpha);
             await load.FinishAsync();
             await cluster.DetachAndCompareAsync(alpha, "db");
         });
@@ -100,7 +100,7 @@ public sealed class FailedLogTests
             await voter.UntilLoggedAsync("has a new certificate");
             await other.StartAsync();
             await other.UntilLoggedAsync("has a new certificate");
-            await UntilChangedAsync(other);
+            await TestCluster.UntilChangedAsync(other);
 
             // New voters get a state that no entry of the log has made.
             await third.DoAsync(
@@ -109,7 +109,7 @@ public sealed class FailedLogTests
             await load.FinishAsync();
             await cluster.DetachAndCompareAsync(voter, "db");
             await voter.KillAsync();
-            await UntilChangedAsync(third);
+            await TestCluster.UntilChangedAsync(third);
             await third.DoAsync("node", "rotate", other.Name);
             Assert.NotNull(await third.VolumeAsync("db"));
         });
@@ -128,8 +128,75 @@ public sealed class FailedLogTests
             await other.UntilLoggedAsync("has a new certificate");
             await voter.StartAsync();
             await Wait.UntilAsync(() => !Directory.Exists(LogOf(voter)), "it keeps its old log");
-            await UntilChangedAsync(voter);
+            await TestCluster.UntilChangedAsync(voter);
             Assert.Equal(other.Name, (await voter.StatusAsync()).GetProperty("leader").GetString());
+        });
+    }
+
+    [Fact]
+    public async Task TheRecoveredNodeKeepsItsLogBesideTheOldLeader()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "network namespaces need root");
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2, isApart: true);
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode voter, TestNode other) = (cluster.Alpha, cluster.Beta);
+            await Task.WhenAll(voter.TerminateAsync(), other.TerminateAsync());
+            await other.DoAsync("metadata", "recover", "--from-copy", "--data", other.Data, "--yes");
+            await other.StartAsync();
+            await other.UntilLoggedAsync("has a new certificate");
+
+            // Only the recovered node can ask who leads.
+            await cluster.Network.BlockCallsAsync(0, 1);
+            await voter.StartAsync();
+            await other.UntilLoggedAsync("keeps its own log");
+            Assert.True(Directory.Exists(LogOf(other)));
+        });
+    }
+
+    [Fact]
+    public async Task NoCopyIsRecoveredWhileALogRunsButAnEmptiedLogIsKnown()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2);
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode voter, TestNode other) = (cluster.Alpha, cluster.Beta);
+            await other.TerminateAsync();
+            (await other.AskAsync("metadata", "recover", "--from-copy", "--data", other.Data, "--yes"))
+                .Refused(6, "it is led by node alpha");
+
+            await RestartAsync(voter, () =>
+            {
+                using FileStream checkpoint = File.Open($"{LogOf(voter)}/log/checkpoint", FileMode.Open);
+                checkpoint.Position = 4;
+                checkpoint.Write(new byte[16]);
+            });
+            Assert.Contains("has lost its entries", (await voter.DoAsync("status")).Output);
+        });
+    }
+
+    [Fact]
+    public async Task ARepairThatFailsHalfWayIsStillReported()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "only root may mount filesystems");
+        await using TestCluster cluster =
+            await TestCluster.StartAsync(diskMebibytes: 512, filesystem: "ext4");
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode gamma = cluster.Gamma;
+            await TestCluster.UntilVotersAsync(gamma, 3);
+            await gamma.TerminateAsync();
+            Directory.Delete(LogOf(gamma), recursive: true);
+            await Qublk.ToolAsync("chattr", "+i", Path.Combine(gamma.Data, "metadata"));
+            await gamma.StartAsync();
+            await TestCluster.UntilAsync(
+                cluster.Alpha,
+                status => status.GetProperty("nodes").EnumerateArray().Any(node =>
+                    !node.GetProperty("isVoter").GetBoolean() && node.Member("logProblem") is not null),
+                "gamma has lost its vote, and says why");
+
+            await Qublk.ToolAsync("chattr", "-i", Path.Combine(gamma.Data, "metadata"));
+            await TestCluster.UntilAsync(cluster.Alpha, status => Voting(status) == 3, "all vote again");
         });
     }
 
@@ -176,7 +243,4 @@ public sealed class FailedLogTests
         await node.UntilLoggedAsync("no longer a metadata voter");
         await TestCluster.UntilAsync(node, status => Voting(status) == 3, "all vote again");
     }
-
-    private static Task UntilChangedAsync(TestNode node) => Wait.UntilAsync(
-        async () => (await node.AskAsync("token", "create")).Code == 0, () => "the metadata takes no change");
 }

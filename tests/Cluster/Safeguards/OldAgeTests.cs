@@ -49,8 +49,7 @@ public sealed class OldAgeTests
             await alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = AdminRequests.Mebibyte });
             _ = await alpha.TakeAsync(AdminRequests.Of("db", "early"));
             await absent.TerminateAsync();
-            await Wait.UntilAsync(
-                async () => (await alpha.AskAsync("token", "create")).Code == 0, () => "nobody leads");
+            await TestCluster.UntilChangedAsync(alpha);
             for (int taken = 0; taken < 2 * SnapshotRecord.MaxUnconfirmed; taken++)
             {
                 _ = await alpha.TakeAsync(AdminRequests.Of("db", "short"));

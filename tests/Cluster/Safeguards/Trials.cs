@@ -21,11 +21,12 @@ internal static class Trials
         await cluster.GuardAsync(() => test(cluster));
     }
 
-    /// <summary>Runs a test on four nodes that have a network between them.</summary>
-    public static async Task ApartAsync(Func<TestCluster, Task> test)
+    /// <summary>Runs a test on nodes that have a network between them.</summary>
+    public static async Task ApartAsync(
+        Func<TestCluster, Task> test, int nodes = 4, Action<TestNode>? set = null)
     {
         Assert.SkipUnless(Signals.IsRoot, "network namespaces need root");
-        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 4, isApart: true);
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes, isApart: true, set: set);
         await cluster.GuardAsync(() => test(cluster));
     }
 
