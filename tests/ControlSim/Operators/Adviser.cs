@@ -59,7 +59,7 @@ internal static partial class Adviser
                 Failover = All("--failover") is ["auto"] ? FailoverPolicy.Auto : null,
             }),
             ["volume", "accept-loss", var volume, ..] when AreOthersLost(step, All("--keep")) =>
-                step.CallAsync(VolumeApi.AcceptLoss.For(volume), new(All("--keep"), All("--is-off"))),
+                AcceptLossAsync(step, volume, new(All("--keep"), All("--is-off"))),
             ["restart", _, "on", "node", var name, ..] =>
                 Fault.Stop.RunAsync(step.Cluster.Hosts.FindLast(host => host.Name == name)!.Disks[0], 500),
             ["job", "cancel", var job]
@@ -77,6 +77,20 @@ internal static partial class Adviser
                 throw new CommandException(ExitCode.Usage, "this advice does not apply"),
             _ => throw new NotSupportedException($"nobody types the advice '{string.Join(' ', words)}'"),
         };
+    }
+
+    // A refusal may ask for the word that another node is off.
+    private static async Task AcceptLossAsync(Step step, string volume, LossRequest request)
+    {
+        try
+        {
+            _ = await step.CallAsync(VolumeApi.AcceptLoss.For(volume), request);
+        }
+        catch (CommandException refusal) when (refusal.Message.Split(" --is-off ") is [_, var node])
+        {
+            _ = await step.CallAsync(
+                VolumeApi.AcceptLoss.For(volume), request with { Off = [.. request.Off, node] });
+        }
     }
 
     private static bool IsLost(Step step, string name) => step.Cluster.Hosts.Exists(

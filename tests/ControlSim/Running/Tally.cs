@@ -5,6 +5,8 @@ namespace Ublk.ControlSim;
 /// <summary>Counts the histories of a run, and prints them at its end, also if a signal ends it.</summary>
 internal sealed class Tally : IDisposable
 {
+    private const int ProgressStep = 2500;
+
     private readonly Lock _lock = new();
     private readonly List<(int Seed, Failure Failure)> _failures = [];
     private readonly Dictionary<string, int> _reached = new(StringComparer.Ordinal);
@@ -49,6 +51,11 @@ internal sealed class Tally : IDisposable
             if (world.Failure is { } failure)
             {
                 _failures.Add((Seed, failure));
+            }
+
+            if (_count % ProgressStep == 0)
+            {
+                Console.WriteLine(Lines(stop: null).Last());
             }
         }
     }

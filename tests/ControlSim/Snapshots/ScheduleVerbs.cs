@@ -43,10 +43,11 @@ internal static class ScheduleVerbs
         SnapshotApi.SetSnapshotSchedule.For("gold"),
         new() { Volumes = [step.Name], Snapshots = AnyRules(step) });
 
-    // Only the calendar moves.
+    // Only the calendar moves. A wrong clock is believed after two days, so no day passes during a leap.
     private static Task PassAsync(Step step)
     {
-        step.World.Clock.LeapMs += step.Random.Pick([1, 1, 24]) * HourMs;
+        bool isLeaping = step.Cluster.Hosts.Exists(host => host.Daemon?.Time.OffsetMs > 24 * HourMs);
+        step.World.Clock.LeapMs += step.Random.Pick([1, 1, isLeaping ? 1 : 24]) * HourMs;
         step.World.Trace?.Invoke($"it is {step.World.Time.GetUtcNow():u}");
         return step.World.Time.DelayAsync(3000);
     }

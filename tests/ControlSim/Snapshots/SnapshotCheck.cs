@@ -58,6 +58,7 @@ internal sealed class SnapshotCheck(World world) : Check
         SnapshotKey key = copy.Kept!.Key;
         _ = _known.TryAdd(key, new Known { Record = copy.Kept.Record.ToSnapshot(key.Snapshot, []) });
         _known[key].CopiesMade++;
+        _known[key].IsTakenLate |= _known[key].IsDeleted && copy.Kept.KeptAt is not null;
     }
 
     public override void OnWritten(ModelAttachment attachment)
@@ -214,7 +215,8 @@ internal sealed class SnapshotCheck(World world) : Check
         _known[key].Record.WantedCopies ?? int.MaxValue,
         states.Min(state => state.VolumeWithId(key.Volume)?.WholeGroup.WriteQuorum) ?? 0);
 
-    // Nobody asks a replica that has left before it told of its copy, so that is adopted.
+    // Nobody asks a replica that has left before it told of its copy, so that is adopted. So is a copy that
+    // a hung disk has finished taking after the deletion, because it looks like one that a recovery forgot.
     private void OnRecorded(ClusterState state, SnapshotKey key)
     {
         if (state.Snapshot(key) is not { } record)
@@ -223,7 +225,7 @@ internal sealed class SnapshotCheck(World world) : Check
         }
 
         Known known = _known[key];
-        if (known.IsDeleted &&
+        if (known is { IsDeleted: true, IsTakenLate: false } &&
             state.VolumeWithId(key.Volume)!.Replicas.Select(CopyPlace.Of).Any(record.Copies.Contains))
         {
             world.Fail("snapshot returns", $"{record.Name} is recorded again after its deletion");
@@ -302,6 +304,8 @@ internal sealed class SnapshotCheck(World world) : Check
         public bool IsConfirmed { get; set; }
 
         public bool IsDeleted { get; set; }
+
+        public bool IsTakenLate { get; set; }
 
         public int CopiesMade { get; set; }
 
