@@ -86,10 +86,18 @@ internal sealed class Guest(string export) : IAsyncDisposable
     public async Task EndAsync()
     {
         await Task.WhenAll(_databases.Select(database => database.EndAsync()));
-        using var limit = new CancellationTokenSource(Wait.Limit);
-        Task<string> said = _machine!.StandardOutput.ReadToEndAsync(limit.Token);
+        Task<string> said = _machine!.StandardOutput.ReadToEndAsync();
         _machine.StandardInput.Close();
-        await _machine.WaitForExitAsync(limit.Token);
+        Task ending = _machine.WaitForExitAsync();
+        if (await Task.WhenAny(ending, Task.Delay(Wait.Limit)) != ending)
+        {
+            Outcome processes = await Qublk.ProgramAsync(
+                new Dictionary<string, string>(StringComparer.Ordinal),
+                "nsenter", "--target", Inside(_machine.Id), "--mount", "--pid",
+                "ps", "-eLo", "pid,stat,wchan:30,args");
+            Assert.Fail($"the guest does not shut down:\n{processes}");
+        }
+
         Assert.True(_machine.ExitCode == 0, $"the guest ended with {_machine.ExitCode}:\n{await said}");
     }
 
