@@ -45,6 +45,13 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
             return Retire(successor: null);
         }
 
+        // Until its successor's job drops it, a replaced replica looks like one that does not vote yet.
+        if (_fresh is not null && goal.Steps.FirstOrDefault(other => other.Step.Leaving?.Id == _fresh.Id &&
+            _volume.IsWanted(other.Step.FreshIn(_volume)?.Id ?? 0)) is { } later)
+        {
+            return new End($"replica {_fresh.Id} was added, and job {later.Job.Id} has replaced it since");
+        }
+
         if (goal.HasDone(CopyGate.GoingBack))
         {
             return new End($"a replica that was to stay has failed; {goal.SeeExplain}", ExitCode.Busy);
