@@ -70,10 +70,11 @@ internal sealed class SnapshotCheck(World world) : Check
 
             // A rollback that has begun may use the space that only its own source would need afterwards.
             // Space that was granted is not taken back for the first snapshot on a disk. No estimate
-            // foresees the repair of a block that has rotted unnoticed.
-            if (attachment.HasFrontend || attachment.Writer.HasRepaired || disk.Images.TrueForAll(one =>
-                one.Kept is null || one.KeptAtMs > attachment.Served.WorksSinceMs ||
-                IsSource(disk.Host.Cluster.State, one.Kept.Key)))
+            // foresees the repair of a block that has rotted unnoticed. A rebuild may cost a snapshot.
+            if (attachment.HasFrontend || attachment.Writer.HasRepaired || IsRebuiltOn(disk, attachment.Id) ||
+                disk.Images.TrueForAll(one =>
+                    one.Kept is null || one.KeptAtMs > attachment.Served.WorksSinceMs ||
+                    IsSource(disk.Host.Cluster.State, one.Kept.Key)))
             {
                 _ = _filledByOwnWriteAtMs.Remove(disk);
             }
@@ -203,6 +204,14 @@ internal sealed class SnapshotCheck(World world) : Check
 
     private static bool IsSource(ClusterState state, SnapshotKey key) => state.Volumes.Any(
         one => one is { Standing: VolumeStanding.Ready, Restore.Problem: null } && one.Restore.Source == key);
+
+    private static bool IsRebuiltOn(ModelDisk disk, string id)
+    {
+        ClusterState state = disk.Host.Cluster.State;
+        return state.VolumeWithId(id) is { } volume && state.Jobs.SelectMany(job => job.Steps).Any(step =>
+            step.Volume == id && step.IsLeavingLost &&
+            step.FreshIn(volume)?.IsOn(disk.Host.Id, disk.Name) == true);
+    }
 
     // Writes are admitted against the space that a node tells of. One of an older release does not.
     private bool CouldBeAsked(ModelDisk disk, long sinceMs) =>
