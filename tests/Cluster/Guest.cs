@@ -95,7 +95,7 @@ internal sealed class Guest(string export) : IAsyncDisposable
                 new Dictionary<string, string>(StringComparer.Ordinal),
                 "nsenter", "--target", Inside(_machine.Id), "--mount", "--pid",
                 "ps", "-eLo", "pid,stat,wchan:30,args");
-            Assert.Fail($"the guest does not shut down:\n{processes}");
+            Assert.Fail($"the guest does not shut down:\n{processes.Output}");
         }
 
         Assert.True(_machine.ExitCode == 0, $"the guest ended with {_machine.ExitCode}:\n{await said}");

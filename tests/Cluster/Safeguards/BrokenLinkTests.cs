@@ -94,7 +94,7 @@ public sealed class BrokenLinkTests
 
         // The failover nearly always comes first, but a slow host may turn the order round.
         bool isAttached = (await leader.VolumeAsync("db"))?.Member("attachment") is not null;
-        Assert.True(isAttached == (detach.Code != 0), $"attached: {isAttached}, after {detach}");
+        Assert.Equal(isAttached, detach.Code != 0);
     });
 
     // No heartbeat crosses the link between two nodes that do not vote, so only the attempt shows it.

@@ -115,44 +115,26 @@ public sealed class FailedLogTests
         });
     }
 
-    [Fact]
-    public async Task AnOnlyVoterThatReturnsFollowsTheRecoveredNode()
-    {
-        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2);
-        await cluster.GuardAsync(async () =>
+    // If it starts before its network, there are two leaders, and each asks whether it is still a voter.
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public Task AnOnlyVoterThatReturnsFollowsTheRecoveredNode(bool hasNetwork) => Trials.ApartAsync(
+        async cluster =>
         {
             (TestNode voter, TestNode other) = (cluster.Alpha, cluster.Beta);
             await Task.WhenAll(voter.TerminateAsync(), other.TerminateAsync());
             await other.DoAsync("metadata", "recover", "--from-copy", "--data", other.Data, "--yes");
             await other.StartAsync();
             await other.UntilLoggedAsync("has a new certificate");
+            cluster.Network.Plug(0, isIn: hasNetwork);
             await voter.StartAsync();
+            cluster.Network.Plug(0, isIn: true);
             await Wait.UntilAsync(() => !Directory.Exists(LogOf(voter)), "it keeps its old log");
             await TestCluster.UntilChangedAsync(voter);
             Assert.Equal(other.Name, (await voter.StatusAsync()).GetProperty("leader").GetString());
-        });
-    }
-
-    [Fact]
-    public async Task TheRecoveredNodeKeepsItsLogBesideTheOldLeader()
-    {
-        Assert.SkipUnless(Signals.IsRoot, "network namespaces need root");
-        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2, isApart: true);
-        await cluster.GuardAsync(async () =>
-        {
-            (TestNode voter, TestNode other) = (cluster.Alpha, cluster.Beta);
-            await Task.WhenAll(voter.TerminateAsync(), other.TerminateAsync());
-            await other.DoAsync("metadata", "recover", "--from-copy", "--data", other.Data, "--yes");
-            await other.StartAsync();
-            await other.UntilLoggedAsync("has a new certificate");
-
-            // Only the recovered node can ask who leads.
-            await cluster.Network.BlockCallsAsync(0, 1);
-            await voter.StartAsync();
-            await other.UntilLoggedAsync("keeps its own log");
-            Assert.True(Directory.Exists(LogOf(other)));
-        });
-    }
+        },
+        nodes: 2);
 
     [Fact]
     public async Task NoCopyIsRecoveredWhileALogRunsButAnEmptiedLogIsKnown()
