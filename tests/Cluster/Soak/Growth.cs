@@ -14,29 +14,38 @@ internal static class Growth
 
     private const double Most = 1.2;
 
-    private static readonly string[] s_judged =
-        [Measurements.Memory, Measurements.Descriptors, Measurements.Metadata, Measurements.State];
+    private static readonly string[] s_averaged =
+        [Measurements.Memory, Measurements.Descriptors, Measurements.State];
 
-    public static IEnumerable<Condition> Judge(IReadOnlyList<Sample> samples, int days) =>
-        s_judged.SelectMany(measure =>
-        {
-            ILookup<bool, Sample> sites =
-                samples.Where(one => one.Measure == measure).ToLookup(one => one.Subject == SecondSite);
-            return (Condition[])
-            [
-                Compare($"{measure}, mean of the first site", sites[false], Enumerable.Average, days),
-                Compare($"{measure}, largest of the first site", sites[false], Enumerable.Max, days),
-                Compare($"{measure}, second site", sites[true], Enumerable.Max, days),
-            ];
-        });
-
-    private static Condition Compare(
-        string what, IEnumerable<Sample> samples, Func<IEnumerable<double>, double> ofDay, int days)
+    public static IEnumerable<Condition> Judge(IReadOnlyList<Sample> samples, int days)
     {
-        double MeanOf(int quarter) => samples
+        IEnumerable<double> Days(
+            string measure, bool isSecond, Func<IEnumerable<double>, double> ofDay, int quarter) => samples
+            .Where(one => one.Measure == measure && (one.Subject == SecondSite) == isSecond)
             .Where(one => one.Day > (quarter - 1) * days / 4 && one.Day <= quarter * days / 4)
-            .GroupBy(one => one.Day, one => one.Value).Average(day => ofDay(day));
-        (double second, double last) = (MeanOf(2), MeanOf(4));
+            .GroupBy(one => one.Day, one => one.Value).Select(day => ofDay(day));
+        foreach (string measure in s_averaged)
+        {
+            yield return Compare($"{measure}, mean of the first site",
+                quarter => Days(measure, isSecond: false, Enumerable.Average, quarter).Average());
+            yield return Compare($"{measure}, largest of the first site",
+                quarter => Days(measure, isSecond: false, Enumerable.Max, quarter).Average());
+            yield return Compare($"{measure}, second site",
+                quarter => Days(measure, isSecond: true, Enumerable.Max, quarter).Average());
+        }
+
+        // The log grows by files of 1 MiB, at another point between each two compactions, so its mean size
+        // wanders by that much without a leak. A leak shows in what the compactions leave.
+        const string Log = Measurements.Metadata;
+        yield return Compare($"{Log} after compaction, largest of the first site",
+            quarter => Days(Log, isSecond: false, Enumerable.Max, quarter).Min());
+        yield return Compare($"{Log} after compaction, second site",
+            quarter => Days(Log, isSecond: true, Enumerable.Max, quarter).Min());
+    }
+
+    private static Condition Compare(string what, Func<int, double> ofQuarter)
+    {
+        (double second, double last) = (ofQuarter(2), ofQuarter(4));
         return new Condition(
             $"{what}: {second:0.#} in the second quarter, {last:0.#} in the last ({last / second:P0}).",
             last <= Most * second);

@@ -27,6 +27,11 @@ public sealed class QuarterTests
     }
 
     [Fact]
+    public void ALogWhoseSecondFileComesEverEarlierIsNoLeak() => Assert.DoesNotContain(
+        Objections((day, _) => day % 46 > 44 - (day / 9) ? 2048 : 1024),
+        text => text.StartsWith(Measurements.Metadata, StringComparison.Ordinal));
+
+    [Fact]
     public void AnHourHasAYearAndWholeCompactionsInEachQuarter()
     {
         var plan = new SoakPlan(Minutes: 60, Seed: 1);
