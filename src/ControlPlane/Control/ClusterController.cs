@@ -252,9 +252,17 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         NodeRecord? from = moment.State.Node(attachment.Node);
         string host = from?.Name ?? $"{attachment.Node}";
         string cause = $"node {host}, which has volume {volume.Name}, is {trouble}";
-        string? problem = Hosts.Choose(
-            moment, volume, moment.BrokenLinks ?? BrokenLinks, Stuck.FailedFor(volume), out NodeRecord? to) ??
-            FailoverRules.ProblemOf(volume, standby?.Node ?? 0, moment.UnixMs);
+        IReadOnlyCollection<uint> failed = Stuck.FailedFor(volume);
+        string? problem = FailoverRules.ProblemOf(volume, standby?.Node ?? 0, moment.UnixMs);
+        NodeRecord? to = null;
+
+        // The message of a pause promises a failover, which may never come once hosts have failed.
+        if (problem is null || failed.Count > 0)
+        {
+            IReadOnlyList<NodeLink> broken = moment.BrokenLinks ?? BrokenLinks;
+            problem = Hosts.Choose(moment, volume, broken, failed, out to) ?? problem;
+        }
+
         if (problem is not null || to is null)
         {
             Tell(volume.Name, new ControlNote("failover-waits", volume.Name, $"{cause}; {problem}"), notes);

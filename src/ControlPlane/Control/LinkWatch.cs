@@ -51,12 +51,13 @@ internal sealed class LinkWatch(ControlOptions options)
         _gaps = GapsAt(moment);
 
         // A link is not mended by the restart of one of its nodes, so it is not doubted anew.
-        _unmended.UnionWith(LastingAtLeast(options.SilenceMs));
+        NodeLink[] lasting = LastingAtLeast(options.SilenceMs);
+        _unmended.UnionWith(lasting);
         _ = _unmended.RemoveWhere(link => Works(link, nowMs) || !moment.Voters.Any(link.Has));
         Broken =
         [
-            .. _unmended.Where(link => IsHeard(link.Low, nowMs) && IsHeard(link.High, nowMs))
-                .Union(LastingAtLeast(options.SilenceMs)).OrderBy(link => (link.Low, link.High)),
+            .. _unmended.Where(link => IsHeard(link.Low, moment) && IsHeard(link.High, moment))
+                .Union(lasting).OrderBy(link => (link.Low, link.High)),
         ];
     }
 
@@ -99,7 +100,8 @@ internal sealed class LinkWatch(ControlOptions options)
     private bool Works(NodeLink link, long nowMs) =>
         !_gaps.ContainsKey(link) && (Hears(link.Low, link.High, nowMs) || Hears(link.High, link.Low, nowMs));
 
-    private bool IsHeard(uint node, long nowMs) => _beats.Keys.Any(voter => Hears(voter, node, nowMs));
+    private bool IsHeard(uint node, ControlMoment moment) =>
+        moment.Voters.Any(voter => Hears(voter, node, moment.NowMs));
 
     private bool Hears(uint voter, uint node, long nowMs) => _beats.TryGetValue(voter, out var last) &&
         Reached(last.Beat, ageMs: nowMs - last.AtMs).Contains(node);
