@@ -92,7 +92,8 @@ internal static class MetadataCommands
         var command = new Verb("recover", "Make a stopped node the only metadata voter",
             "Use this only after most voters are lost for good. Changes that only those voters had stored " +
             "are lost. Run it on the voter with the longest usable log, which 'show' prints. If there " +
-            "is none, add --from-copy, on the node with the highest revision.",
+            "is none, add --from-copy, on the node with the highest revision. That is refused while " +
+            "another node leads the metadata.",
             examples: ["metadata recover --data /var/lib/qublk"])
         {
             s_data, s_fromCopy, s_yes,
