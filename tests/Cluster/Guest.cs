@@ -91,8 +91,7 @@ internal sealed class Guest(string export) : IAsyncDisposable
         Task ending = _machine.WaitForExitAsync();
         if (await Task.WhenAny(ending, Task.Delay(Wait.Limit)) != ending)
         {
-            Outcome processes = await Qublk.ProgramAsync(
-                new Dictionary<string, string>(StringComparer.Ordinal),
+            Outcome processes = await Qublk.ToolAsync(
                 "nsenter", "--target", Inside(_machine.Id), "--mount", "--pid",
                 "ps", "-eLo", "pid,stat,wchan:30,args");
             Assert.Fail($"the guest does not shut down:\n{processes.Output}");

@@ -81,7 +81,7 @@ internal static class Qublk
         ProgramAsync(s_limit, variables, command);
 
     /// <summary>Runs a program of the host, and asserts success.</summary>
-    public static async Task ToolAsync(params string[] command) =>
+    public static async Task<Outcome> ToolAsync(params string[] command) =>
         (await ProgramAsync(new Dictionary<string, string>(StringComparer.Ordinal), command)).Done();
 
     /// <summary>Runs a program that compiles code or boots a guest, which may take minutes.</summary>

@@ -124,8 +124,7 @@ public sealed class ScheduleTests
         await using TestCluster cluster = await TestCluster.StartAsync();
         await cluster.GuardAsync(async () =>
         {
-            string? first = (await cluster.Alpha.StatusAsync()).GetProperty("leader").GetString();
-            TestNode leader = cluster.Nodes.Single(node => node.Name == first);
+            TestNode leader = await cluster.LeaderAsync();
             TestNode other = cluster.Nodes.First(node => node != leader);
             await other.CreateAsync("db");
             await other.CreateAsync("web");

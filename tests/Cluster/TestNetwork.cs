@@ -80,11 +80,10 @@ internal sealed class TestNetwork : IDisposable
     }
 
     /// <summary>Lets a firewall drop what one node sends to the ports of another, but no replies.</summary>
-    public async Task BlockCallsAsync(int from, int to) => (await Qublk.ProgramAsync(
-        new Dictionary<string, string>(StringComparer.Ordinal),
+    public Task BlockCallsAsync(int from, int to) => Qublk.ToolAsync(
         "nsenter", $"--net=/run/netns/{SpaceOf(to).Name}", "nft",
         "add table ip test; add chain ip test in { type filter hook input priority 0; }; " +
-        $"add rule ip test in ip saddr {AddressOf(from)} tcp dport 7450-7452 drop")).Done();
+        $"add rule ip test in ip saddr {AddressOf(from)} tcp dport 7450-7452 drop");
 
     /// <summary>Degrades a node's link until it is restored.</summary>
     /// <param name="node">Index of the node.</param>

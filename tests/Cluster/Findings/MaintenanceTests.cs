@@ -14,8 +14,8 @@ public sealed class MaintenanceTests
         await using TestCluster cluster = await TestCluster.StartAsync();
         await cluster.GuardAsync(async () =>
         {
-            string? leader = (await cluster.Alpha.StatusAsync()).GetProperty("leader").GetString();
-            TestNode node = cluster.Nodes.First(one => one.Name == leader);
+            TestNode node = await cluster.LeaderAsync();
+            string leader = node.Name;
             TestNode asked = cluster.Nodes.First(one => one != node);
             await node.ServeAsync("busy");
             await node.ServeAsync("free");

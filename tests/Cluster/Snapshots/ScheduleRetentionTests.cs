@@ -82,8 +82,8 @@ public sealed class ScheduleRetentionTests
             diskMebibytes: 256, set: node => node.Settings["snapshot_room"] = "7M");
         await cluster.GuardAsync(async () =>
         {
-            string? first = (await cluster.Alpha.StatusAsync()).GetProperty("leader").GetString();
-            TestNode leader = cluster.Nodes.Single(one => one.Name == first);
+            TestNode leader = await cluster.LeaderAsync();
+            string first = leader.Name;
             TestNode node = cluster.Nodes.First(one => one != leader);
             _ = await ServeAsync(node, "big", mebibytes: 8);
             byte[] bytes = await ServeAsync(node, "db", mebibytes: 2);
