@@ -59,11 +59,11 @@ internal sealed class RecoveryCheck(World world) : Check
             FailOverVolumes or ConfirmConfiguration or SetPolicies or ChangeVolume { Standing: null }
             ? Forgettable + 1 : 0;
 
-        // After '--keep', the operator may begin another rollback.
+        // After '--keep', the operator may begin another rollback, or keep a replica that has half of one.
         _guarded.ExceptWith(command switch
         {
             ResolveVolumes { Keeps: false } resumed => resumed.Volumes.Select(one => one.Id),
-            BeginRollback => cluster.State.Volumes
+            BeginRollback or AcceptLoss { Unfinished: not null } => cluster.State.Volumes
                 .Where(one => one.Restore != before.VolumeWithId(one.Id)?.Restore).Select(one => one.Id),
             _ => [],
         });

@@ -25,8 +25,8 @@ internal sealed class ModelServed(ModelAttachment attachment) : IServedVolume
 
     public long SinceMs { get; } = attachment.Daemon.World.NowMs;
 
-    /// <summary>When the daemon first read or wrote through it.</summary>
-    public long? WorksSinceMs { get; private set; }
+    /// <summary>When the daemon first asked for its space, or read or wrote through it.</summary>
+    public long? WorksSinceMs { get; set; }
 
     public bool IsHeld => World.NowMs < _heldUntilMs;
 

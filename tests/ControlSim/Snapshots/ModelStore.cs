@@ -234,6 +234,12 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
             throw new CommandException(ExitCode.Busy, $"the disk on node {NodeName} is not available");
         }
 
+        foreach (ModelAttachment asking in daemon.Host.Cluster.Daemons.SelectMany(one => one.Volumes.All)
+            .Where(one => one.Id == query.Replica.Volume))
+        {
+            asking.Served.WorksSinceMs ??= daemon.World.NowMs;
+        }
+
         ReplicaSpace space = SpaceSurvey.SpaceOf(query.Replica, $"{disk}", QuotaOf(disk), Copies, State);
         if (Images.FirstOrDefault(one => one.Kept!.Key == query.Source && one.Replica == replica)
             is not { } source)
