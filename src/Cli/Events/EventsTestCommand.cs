@@ -66,7 +66,7 @@ internal static class EventsTestCommand
             Notice.Of("", new AuditRecord
             {
                 Seq = 0, PreviousSha256 = "", At = time.GetUtcNow(), BoottimeNs = 0, BootId = "", Node = host,
-                DaemonNonce = HexIds.NextNonce(), Kind = "notify-test", Subject = host,
+                DaemonNonce = HexIds.NextNonce(), Kind = EventKinds.NotifyTest.Name, Subject = host,
                 Text = "this is a test of notifications; nothing is wrong",
             }),
             session.Ended);

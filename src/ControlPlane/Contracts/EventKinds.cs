@@ -1,106 +1,182 @@
-using System.Collections.Frozen;
-using Microsoft.Extensions.Logging;
-
 namespace Ublk.ControlPlane.Contracts;
 
-/// <summary>What an event's kind says about it. Stored events have only the kind.</summary>
+/// <summary>Declares every kind of event that this release emits.</summary>
 internal static class EventKinds
 {
+    // Each declaration below adds itself, so this field must come first.
+    private static readonly Dictionary<string, EventKind> s_byName = new(StringComparer.Ordinal);
+
     // I/O has stopped, data may be wrong, or the cluster cannot help itself.
-    private static readonly string[] s_critical =
-    [
-        "quorum-lost", "host-silent", "failover-waits", "resume-failed", "scrub-not-repaired",
-        "replicas-differ",
-        "loss-accepted", "metadata-no-leader", "disk-full", "drill-failed", "drill-stuck",
-        "snapshot-lost", "host-fenced", "device-ended", "second-machine",
-    ];
+    public static readonly EventKind
+        DeviceEnded = Critical("device-ended"),
+        DiskFull = Critical("disk-full"),
+        DrillFailed = Critical("drill-failed"),
+        DrillStuck = Critical("drill-stuck"),
+        FailoverWaits = Critical("failover-waits"),
+        HostFenced = Critical("host-fenced"),
+        HostSilent = Critical("host-silent"),
+        LossAccepted = Critical("loss-accepted"),
+        MetadataNoLeader = Critical("metadata-no-leader"),
+        QuorumLost = Critical("quorum-lost"),
+        ReplicasDiffer = Critical("replicas-differ"),
+        ResumeFailed = Critical("resume-failed"),
+        ScrubNotRepaired = Critical("scrub-not-repaired"),
+        SecondMachine = Critical("second-machine"),
+        SnapshotLost = Critical("snapshot-lost");
 
     // Less safe than configured, or something that was asked for has failed.
-    private static readonly string[] s_warnings =
-    [
-        "node-silent", "daemon-died", "failover", "lost", "outdated", "replica-out-of-sync", "replica-failed",
-        "replica-damaged", "scrub-repaired", "rebuild", "rebuild-waits", "disk-nearly-full",
-        "certificate-not-renewed", "authority-not-renewed", "control-failed", "job-failed", "hook-failed",
-        "detach-not-recorded", "volume-left", "drill-inconclusive", "audit-dropped", "notify-failed",
-        "notify-skipped", "snapshot-dropped", "snapshot-unreadable",
-        "snapshot-missed", "backup-failed", "backup-overdue", "backup-stranded", "trial-failed", "excluded",
-        "node-duplicated", "disk-unwritable", "snapshot-damaged", "snapshot-not-copied", "backup-moved",
-        "metadata-log-failed", "remote-access-expires",
-        "released", "standby-failed", "standby-diverged", "standby-promoted", "volume-demoted",
-        "link-broken", "metadata-resigned",
-    ];
+    public static readonly EventKind
+        AuditDropped = Warning("audit-dropped"),
+        AuthorityNotRenewed = Warning("authority-not-renewed"),
+        BackupFailed = Warning("backup-failed"),
+        BackupMoved = Warning("backup-moved"),
+        BackupOverdue = Warning("backup-overdue"),
+        BackupStranded = Warning("backup-stranded"),
+        CertificateNotRenewed = Warning("certificate-not-renewed"),
+        ControlFailed = Warning("control-failed"),
+        DaemonDied = Warning("daemon-died"),
+        DetachNotRecorded = Warning("detach-not-recorded"),
+        DiskNearlyFull = Warning("disk-nearly-full"),
+        DiskUnwritable = Warning("disk-unwritable"),
+        DrillInconclusive = Warning("drill-inconclusive"),
+        Excluded = Warning("excluded"),
+        Failover = Warning("failover"),
+        HookFailed = Warning("hook-failed"),
+        JobFailed = Warning("job-failed"),
+        LinkBroken = Warning("link-broken"),
+        Lost = Warning("lost"),
+        MetadataLogFailed = Warning("metadata-log-failed"),
+        MetadataResigned = Warning("metadata-resigned"),
+        NodeDuplicated = Warning("node-duplicated"),
+        NodeSilent = Warning("node-silent"),
+        NotifyFailed = Warning("notify-failed"),
+        NotifySkipped = Warning("notify-skipped"),
+        Outdated = Warning("outdated"),
+        Rebuild = Warning("rebuild"),
+        RebuildWaits = Warning("rebuild-waits"),
+        Released = Warning("released"),
+        RemoteAccessExpires = Warning("remote-access-expires"),
+        ReplicaDamaged = Warning("replica-damaged"),
+        ReplicaFailed = Warning("replica-failed"),
+        ReplicaOutOfSync = Warning("replica-out-of-sync"),
+        ScrubRepaired = Warning("scrub-repaired"),
+        SnapshotDamaged = Warning("snapshot-damaged"),
+        SnapshotDropped = Warning("snapshot-dropped"),
+        SnapshotMissed = Warning("snapshot-missed"),
+        SnapshotNotCopied = Warning("snapshot-not-copied"),
+        SnapshotUnreadable = Warning("snapshot-unreadable"),
+        StandbyDiverged = Warning("standby-diverged"),
+        StandbyFailed = Warning("standby-failed"),
+        StandbyPromoted = Warning("standby-promoted"),
+        TrialFailed = Warning("trial-failed"),
+        VolumeDemoted = Warning("volume-demoted"),
+        VolumeLeft = Warning("volume-left");
 
-    private static readonly string[] s_notes =
-    [
-        "daemon-started", "daemon-stopped", "node-begun", "node-moved", "node-removed", "key-rotated",
-        "orphan-removed", "request", "request-failed", "volume-created", "volume-deleted", "volume-moved",
-        "volume-renamed", "disk-added", "disk-removed", "local-again", "shared", "unshared",
-        "attached", "detached", "resumed", "configured", "hook", "scrubbed", "scrub-difference", "job-began",
-        "job-done", "drill-refused", "drill-started", "drill-baseline", "drill-arming", "drill-armed",
-        "drill-begun", "drill-proven", "drill-aborted", "drill-ended", "drill-undone", "drill-in-sync",
-        "drill-verdict", "notify-test", "remote-call", "remote-refused", "snapshot-created",
-        "snapshot-deleted", "snapshot-abandoned", "backup-done", "trial-passed", "snapshot-copied",
-        "snapshot-adopted", "standby-created", "authority-rotated",
-    ];
+    public static readonly EventKind
+        Attached = Note("attached"),
+        AuthorityRotated = Note("authority-rotated"),
+        BackupDone = Note("backup-done"),
+        Configured = Note("configured"),
+        DaemonStarted = Note("daemon-started"),
+        DaemonStopped = Note("daemon-stopped"),
+        Detached = Note("detached"),
+        DiskAdded = Note("disk-added"),
+        DiskRemoved = Note("disk-removed"),
+        DrillAborted = Note("drill-aborted"),
+        DrillArmed = Note("drill-armed"),
+        DrillArming = Note("drill-arming"),
+        DrillBaseline = Note("drill-baseline"),
+        DrillBegun = Note("drill-begun"),
+        DrillEnded = Note("drill-ended"),
+        DrillInSync = Note("drill-in-sync"),
+        DrillProven = Note("drill-proven"),
+        DrillRefused = Note("drill-refused"),
+        DrillStarted = Note("drill-started"),
+        DrillUndone = Note("drill-undone"),
+        DrillVerdict = Note("drill-verdict"),
+        Hook = Note("hook"),
+        JobBegan = Note("job-began"),
+        JobDone = Note("job-done"),
+        KeyRotated = Note("key-rotated"),
+        LocalAgain = Note("local-again"),
+        NodeBegun = Note("node-begun"),
+        NodeMoved = Note("node-moved"),
+        NodeRemoved = Note("node-removed"),
+        NotifyTest = Note("notify-test"),
+        OrphanRemoved = Note("orphan-removed"),
+        RemoteCall = Note("remote-call"),
+        RemoteRefused = Note("remote-refused"),
+        Request = Note("request"),
+        RequestFailed = Note("request-failed"),
+        Resumed = Note("resumed"),
+        ScrubDifference = Note("scrub-difference"),
+        Scrubbed = Note("scrubbed"),
+        Shared = Note("shared"),
+        SnapshotAbandoned = Note("snapshot-abandoned"),
+        SnapshotAdopted = Note("snapshot-adopted"),
+        SnapshotCopied = Note("snapshot-copied"),
+        SnapshotCreated = Note("snapshot-created"),
+        SnapshotDeleted = Note("snapshot-deleted"),
+        StandbyCreated = Note("standby-created"),
+        TrialPassed = Note("trial-passed"),
+        Unshared = Note("unshared"),
+        VolumeCreated = Note("volume-created"),
+        VolumeDeleted = Note("volume-deleted"),
+        VolumeMoved = Note("volume-moved"),
+        VolumeRenamed = Note("volume-renamed");
 
-    // Notes that end a trouble, each with the trouble's kind.
-    private static readonly Dictionary<string, string> s_endings = new(StringComparer.Ordinal)
-    {
-        ["node-heard"] = "node-silent",
-        ["link-restored"] = "link-broken",
-        ["taken-over"] = "failover",
-        ["quorum-restored"] = "quorum-lost",
-        ["host-back"] = "host-silent",
-        ["metadata-has-leader"] = "metadata-no-leader",
-        ["metadata-log-recovered"] = "metadata-log-failed",
-        ["replica-in-sync"] = "replica-out-of-sync",
-        ["replica-recovered"] = "replica-failed",
-        ["disk-not-full"] = "disk-full",
-        ["disk-writable"] = "disk-unwritable",
-        ["disk-has-room"] = "disk-nearly-full",
-        ["certificate-renewed"] = "certificate-not-renewed",
-        ["authority-renewed"] = "authority-not-renewed",
-        ["notify-resumed"] = "notify-failed",
-        ["snapshot-resumed"] = "snapshot-missed",
-        ["backup-resumed"] = "backup-failed",
-        ["backup-current"] = "backup-overdue",
-        ["backup-rescheduled"] = "backup-stranded",
-        ["trial-recovered"] = "trial-failed",
-        ["standby-resumed"] = "standby-failed",
-        ["regrouped"] = "excluded",
-    };
+    // Notes that end a trouble.
+    public static readonly EventKind
+        AuthorityRenewed = Note("authority-renewed", ends: AuthorityNotRenewed),
+        BackupCurrent = Note("backup-current", ends: BackupOverdue),
+        BackupRescheduled = Note("backup-rescheduled", ends: BackupStranded),
+        BackupResumed = Note("backup-resumed", ends: BackupFailed),
+        CertificateRenewed = Note("certificate-renewed", ends: CertificateNotRenewed),
+        DiskHasRoom = Note("disk-has-room", ends: DiskNearlyFull),
+        DiskNotFull = Note("disk-not-full", ends: DiskFull),
+        DiskWritable = Note("disk-writable", ends: DiskUnwritable),
+        HostBack = Note("host-back", ends: HostSilent),
+        LinkRestored = Note("link-restored", ends: LinkBroken),
+        MetadataHasLeader = Note("metadata-has-leader", ends: MetadataNoLeader),
+        MetadataLogRecovered = Note("metadata-log-recovered", ends: MetadataLogFailed),
+        NodeHeard = Note("node-heard", ends: NodeSilent),
+        NotifyResumed = Note("notify-resumed", ends: NotifyFailed),
+        QuorumRestored = Note("quorum-restored", ends: QuorumLost),
+        Regrouped = Note("regrouped", ends: Excluded),
+        ReplicaInSync = Note("replica-in-sync", ends: ReplicaOutOfSync),
+        ReplicaRecovered = Note("replica-recovered", ends: ReplicaFailed),
+        SnapshotResumed = Note("snapshot-resumed", ends: SnapshotMissed),
+        StandbyResumed = Note("standby-resumed", ends: StandbyFailed),
+        TakenOver = Note("taken-over", ends: Failover),
+        TrialRecovered = Note("trial-recovered", ends: TrialFailed);
 
-    private static readonly string[] s_nodePrefixes =
-    [
-        "node-", "daemon-", "key-", "orphan-", "metadata-", "disk-", "certificate-", "authority-", "audit-",
-        "notify-", "remote-", "link-", "snapshot-unreadable",
-    ];
+    /// <summary>The kind of a <see cref="ControlNote"/> that is only shown, and is no event.</summary>
+    public static readonly EventKind None = new("", EventSeverity.Note);
 
-    /// <summary>Every kind that this release emits.</summary>
-    public static FrozenDictionary<string, EventSeverity> All { get; } =
-        s_critical.Select(kind => (Kind: kind, Severity: EventSeverity.Critical))
-            .Concat(s_warnings.Select(kind => (Kind: kind, Severity: EventSeverity.Warning)))
-            .Concat(s_notes.Concat(s_endings.Keys).Select(kind => (Kind: kind, Severity: EventSeverity.Note)))
-            .ToFrozenDictionary(one => one.Kind, one => one.Severity, StringComparer.Ordinal);
+    public static IReadOnlyCollection<EventKind> All => s_byName.Values;
 
-    /// <summary>A kind that only a newer release knows is a warning, so that nobody misses it.</summary>
-    public static EventSeverity SeverityOf(string kind) => All.GetValueOrDefault(kind, EventSeverity.Warning);
+    /// <summary>
+    /// The kind of a stored or received event. One that only a newer release knows is a warning, so that
+    /// nobody misses it.
+    /// </summary>
+    public static EventKind Named(string name) =>
+        name.Length == 0 ? None : s_byName.GetValueOrDefault(name) ?? new(name, EventSeverity.Warning);
 
-    /// <summary>The level at which an event is logged.</summary>
-    public static LogLevel LogLevelOf(string kind) =>
-        SeverityOf(kind) == EventSeverity.Note ? LogLevel.Information : LogLevel.Warning;
-
-    /// <summary>The kind of trouble that an event ends; null for none.</summary>
-    public static string? EndedBy(string kind) => s_endings.GetValueOrDefault(kind);
+    public static EventSeverity SeverityOf(string name) => Named(name).Severity;
 
     /// <summary>The kind of event that ends a trouble; null for none.</summary>
-    public static string? EndOf(string trouble) => s_endings.FirstOrDefault(one => one.Value == trouble).Key;
+    public static EventKind? EndOf(EventKind trouble) => All.FirstOrDefault(kind => kind.Ends == trouble);
 
-    /// <summary>Whether an event passes a filter. Who hears of a trouble also hears of its end.</summary>
-    public static bool Reaches(string kind, EventSeverity least) =>
-        SeverityOf(EndedBy(kind) ?? kind) >= least;
+    private static EventKind Critical(string name) => Declare(new(name, EventSeverity.Critical));
 
-    /// <summary>Whether the subject is a node, which may have the same name as a volume.</summary>
-    public static bool IsAboutNode(string kind) =>
-        s_nodePrefixes.Any(prefix => kind.StartsWith(prefix, StringComparison.Ordinal));
+    private static EventKind Warning(string name) => Declare(new(name, EventSeverity.Warning));
+
+    private static EventKind Note(string name, EventKind? ends = null) =>
+        Declare(new(name, EventSeverity.Note, ends));
+
+    private static EventKind Declare(EventKind kind)
+    {
+        s_byName.Add(kind.Name, kind);
+        return kind;
+    }
 }

@@ -4,7 +4,7 @@ namespace Ublk.ControlPlane.Contracts;
 
 /// <summary>Keeps this daemon's most recent events and streams new ones. Thread-safe.</summary>
 /// <param name="keep">Gets each event's kind, subject and text, for the audit log; must not block.</param>
-internal sealed class RecentEvents(TimeProvider time, Action<string, string, string>? keep = null)
+internal sealed class RecentEvents(TimeProvider time, Action<EventKind, string, string>? keep = null)
 {
     public const int Kept = 4096;
 
@@ -14,11 +14,10 @@ internal sealed class RecentEvents(TimeProvider time, Action<string, string, str
     private ulong _last;
 
     /// <summary>Records an event.</summary>
-    /// <param name="kind">Identifies the kind, in kebab-case.</param>
     /// <param name="subject">The volume or node it is about.</param>
     /// <param name="text">Human-readable description.</param>
     /// <param name="isKept">False for what every node sees and another one puts into its audit log.</param>
-    public void Add(string kind, string subject, string text, bool isKept = true)
+    public void Add(EventKind kind, string subject, string text, bool isKept = true)
     {
         lock (_lock)
         {
@@ -27,7 +26,7 @@ internal sealed class RecentEvents(TimeProvider time, Action<string, string, str
                 keep?.Invoke(kind, subject, text);
             }
 
-            _events.Enqueue(new EventView(++_last, time.GetUtcNow(), kind, subject, text));
+            _events.Enqueue(new EventView(++_last, time.GetUtcNow(), kind.Name, subject, text));
             if (_events.Count > Kept)
             {
                 _ = _events.Dequeue();

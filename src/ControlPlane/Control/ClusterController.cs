@@ -114,7 +114,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         if (Handover.Decide(moment) is { } why)
         {
             string own = moment.State.Node(self)!.Name;
-            return new([], [.. notes, new ControlNote("metadata-resigned", own, why)]) { Resigns = true };
+            notes.Add(new ControlNote(EventKinds.MetadataResigned, own, why));
+            return new([], notes) { Resigns = true };
         }
 
         var actions = new List<ControlAction>();
@@ -195,7 +196,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     private void ForgetOutdated(VolumeRecord volume, long nowMs)
     {
         if (volume.Attachment is not { } attachment ||
-            (_told.GetValueOrDefault(volume.Name)?.Kind == "failover-waits" &&
+            (_told.GetValueOrDefault(volume.Name)?.Kind == EventKinds.FailoverWaits &&
                 _watch.IsThere(attachment.Node, nowMs) && !_pathless.ContainsKey(volume.Name) &&
                 !Stuck.FailedFor(volume).Contains(attachment.Node)))
         {
@@ -209,7 +210,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         if (node.Maintenance is null && _watch.IsSilent(node.Id, nowMs))
         {
             _told[subject] = new ControlNote(
-                "node-silent", node.Name, $"no metadata voter receives heartbeats from node {node.Name}");
+                EventKinds.NodeSilent, node.Name,
+                $"no metadata voter receives heartbeats from node {node.Name}");
             if (_missed.Add(node.Id))
             {
                 notes.Add(_told[subject]);
@@ -224,7 +226,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     private List<ControlNote> ReturnsIn(ControlMoment moment) => _missed.Count == 0 ? [] :
     [
         .. moment.State.Nodes.Where(node => _watch.IsThere(node.Id, moment.NowMs) && _missed.Remove(node.Id))
-            .Select(node => new ControlNote("node-heard", node.Name, $"node {node.Name} is reachable again")),
+            .Select(node => new ControlNote(
+                EventKinds.NodeHeard, node.Name, $"node {node.Name} is reachable again")),
     ];
 
     private bool IsFree<T>(VolumeRecord volume, long nowMs) where T : ControlAction =>
@@ -265,20 +268,20 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
         if (problem is not null || to is null)
         {
-            Tell(volume.Name, new ControlNote("failover-waits", volume.Name, $"{cause}; {problem}"), notes);
+            Tell(volume.Name, new(EventKinds.FailoverWaits, volume.Name, $"{cause}; {problem}"), notes);
             return null;
         }
 
         if (releases)
         {
-            var note = new ControlNote("released", volume.Name, $"{cause}; the volume is released");
+            var note = new ControlNote(EventKinds.Released, volume.Name, $"{cause}; the volume is released");
             Tell(volume.Name, note, notes);
             return new ReleaseAction(
                 volume.Name, note.Text, new ReleaseVolume(volume.Name, attachment.Epoch, moment.UnixMs));
         }
 
         string reason = $"{cause}; node {to.Name} takes over";
-        Tell(volume.Name, new ControlNote("failover", volume.Name, reason), notes);
+        Tell(volume.Name, new ControlNote(EventKinds.Failover, volume.Name, reason), notes);
         return new TakeOverAction(volume.Name, reason, new AttachVolume(
             volume.Name, to.Id, _watch.BeatOf(to.Id)!.Nonce, After: volume.Epoch, Above: 0)
         {

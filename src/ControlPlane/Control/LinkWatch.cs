@@ -80,7 +80,7 @@ internal sealed class LinkWatch(ControlOptions options)
         {
             _ = _told.Remove(link);
             string subject = state.Node(link.High)!.Name;
-            notes.Add(new ControlNote("link-restored", subject, $"{link.TitleIn(state)} works again"));
+            notes.Add(new(EventKinds.LinkRestored, subject, $"{link.TitleIn(state)} works again"));
         }
 
         foreach (NodeLink link in LastingAtLeast(options.BrokenLinkMs)
@@ -89,7 +89,7 @@ internal sealed class LinkWatch(ControlOptions options)
             _told.Add(link);
             string subject = state.Node(link.High)!.Name;
             notes.Add(new ControlNote(
-                "link-broken", subject, $"{link.TitleIn(state)} is broken; both nodes are running"));
+                EventKinds.LinkBroken, subject, $"{link.TitleIn(state)} is broken; both nodes are running"));
         }
 
         return notes;

@@ -156,6 +156,7 @@ internal sealed class RemoteGate : IAsyncDisposable
         }
     }
 
-    private void Record(TalliedCall call) =>
-        _audit.Add(call.IsRefused ? "remote-refused" : "remote-call", _node.Name, call.Text, call.Caller);
+    private void Record(TalliedCall call) => _audit.Add(
+        call.IsRefused ? EventKinds.RemoteRefused : EventKinds.RemoteCall, _node.Name, call.Text,
+        call.Caller);
 }

@@ -36,7 +36,7 @@ internal sealed class RequestAudit(AuditLog log, HttpContext context, TimeProvid
     {
         (_caller, _volume) = (CallerOf(context), volume);
         RemoteCall.Of(context)?.IsRecorded = true;
-        return RecordAsync("request", body.Length == 0 ? "" : $" {body}");
+        return RecordAsync(EventKinds.Request, body.Length == 0 ? "" : $" {body}");
     }
 
     /// <summary>Records that the request was refused, or failed.</summary>
@@ -47,7 +47,7 @@ internal sealed class RequestAudit(AuditLog log, HttpContext context, TimeProvid
             return Task.CompletedTask;
         }
 
-        return RecordAsync("request-failed", $" failed: {failure.Message}");
+        return RecordAsync(EventKinds.RequestFailed, $" failed: {failure.Message}");
     }
 
     // The kernel keeps the user of the login session across su and sudo. Source: proc_pid_loginuid(5).
@@ -66,7 +66,7 @@ internal sealed class RequestAudit(AuditLog log, HttpContext context, TimeProvid
         }
     }
 
-    private async Task RecordAsync(string kind, string detail)
+    private async Task RecordAsync(EventKind kind, string detail)
     {
         HttpRequest request = context.Request;
         await log.AppendAsync(kind, request.RouteValues["name"] as string ?? _volume ?? "cluster",

@@ -55,14 +55,14 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
     public void Open(string node, ulong nonce)
     {
         _node = (node, nonce);
-        Add("daemon-started", node, $"the daemon has started, version {ProgramVersion.Text}");
+        Add(EventKinds.DaemonStarted, node, $"the daemon has started, version {ProgramVersion.Text}");
         _writing = Background.WatchAsync("writer of the audit log", Task.Run(WriteAsync));
     }
 
     /// <summary>Writes what waits, as far as the disk lets it.</summary>
     public async Task CloseAsync()
     {
-        Add("daemon-stopped", _node.Name ?? "", "the daemon has stopped");
+        Add(EventKinds.DaemonStopped, _node.Name ?? "", "the daemon has stopped");
         _ = _waiting.Writer.TryComplete();
         if (_writing is { } writing)
         {
@@ -71,17 +71,17 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
     }
 
     /// <summary>Queues a record.</summary>
-    public void Add(string kind, string subject, string text) => Add(kind, subject, text, null);
+    public void Add(EventKind kind, string subject, string text) => Add(kind, subject, text, null);
 
     /// <summary>Queues a record of what somebody did.</summary>
-    public void Add(string kind, string subject, string text, Caller? caller) =>
+    public void Add(EventKind kind, string subject, string text, Caller? caller) =>
         _ = Enqueue(RecordOf(kind, subject, text, caller));
 
     /// <summary>
     /// Adds a record, and waits until it is durable. Before there is a node, it only queues.
     /// </summary>
     /// <exception cref="IOException">The record is not durable.</exception>
-    public async Task AppendAsync(string kind, string subject, string text, string? drill, Caller? caller)
+    public async Task AppendAsync(EventKind kind, string subject, string text, string? drill, Caller? caller)
     {
         Task<string?> written = Enqueue(RecordOf(kind, subject, text, caller) with { Drill = drill });
         if (_writing is null)
@@ -103,10 +103,10 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
         ? tail.Read(request) ?? _segments.Read(request, tail.Head)
         : _segments.Read(request, _segments.ReadHead()); // Other nodes ask before the log is open.
 
-    private AuditRecord RecordOf(string kind, string subject, string text, Caller? caller = null) => new()
+    private AuditRecord RecordOf(EventKind kind, string subject, string text, Caller? caller = null) => new()
     {
         Seq = 0, PreviousSha256 = "", Node = "", DaemonNonce = 0, At = time.GetUtcNow(),
-        BoottimeNs = BootClock.NowNs, BootId = BootClock.BootId, Kind = kind, Subject = subject,
+        BoottimeNs = BootClock.NowNs, BootId = BootClock.BootId, Kind = kind.Name, Subject = subject,
         Text = text.Length <= MostCharacters ? text : text[..MostCharacters] + "...",
         Uid = caller?.Uid, Login = caller?.Login, Access = caller?.Access, From = caller?.From,
     };
@@ -169,10 +169,10 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
     private AuditTail FindTail()
     {
         (AuditHead head, string? kind) = _segments.ReadLast();
-        if (_found.TrySetResult(head) && kind is not (null or "daemon-stopped"))
+        if (_found.TrySetResult(head) && kind is not null && kind != EventKinds.DaemonStopped.Name)
         {
             // A quick restart is over before any other node notices it.
-            Add("daemon-died", _node.Name,
+            Add(EventKinds.DaemonDied, _node.Name,
                 $"the daemon of node {_node.Name} did not stop cleanly: it crashed or was killed, or its " +
                 "host went down; it runs again; see 'journalctl -u qublk' there");
         }
@@ -189,7 +189,7 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
             writer.Rotate() is { } last ? AuditChain.RemovalUpTo(last) : null,
         ];
         List<AuditRecord> stored = writer.Append(losses.OfType<string>()
-            .Select(loss => RecordOf("audit-dropped", _node.Name, loss))
+            .Select(loss => RecordOf(EventKinds.AuditDropped, _node.Name, loss))
             .Concat(batch.Select(one => one.Record))
             .Select(record => record with { Node = _node.Name, DaemonNonce = _node.Nonce }));
         _tail = _tail!.With(stored, writer.Head);

@@ -140,7 +140,8 @@ internal sealed class DrillClosing(DrillContext services, OpenDrill drill)
             {
                 // Only here, so that operators are told once.
                 _ = await DrillContext.ProblemOfAsync(services.RecordAsync(
-                    report.Id, report.Verdict == Verdict.Fail ? "failed" : "inconclusive",
+                    report.Id,
+                    report.Verdict == Verdict.Fail ? EventKinds.DrillFailed : EventKinds.DrillInconclusive,
                     $"drill {report.Scenario}: {ReportText.WordOf(report.Verdict)}: " +
                     $"{string.Join("; ", report.Reasons)}; see 'qublk drill report {report.Id}'"));
             }

@@ -94,10 +94,11 @@ internal sealed record DrillContext(
     }
 
     /// <summary>Writes a step of a drill to the daemon's log, and durably to the audit log.</summary>
-    public Task RecordAsync(string drill, string step, string text, Caller? caller = null)
+    public Task RecordAsync(string drill, EventKind step, string text, Caller? caller = null)
     {
-        DrillLog.Noted(Log, step == "stuck" ? LogLevel.Critical : LogLevel.Information, drill, text);
-        return Audit.AppendAsync($"drill-{step}", DrillVolume.Name, text, drill, caller);
+        LogLevel level = step == EventKinds.DrillStuck ? LogLevel.Critical : LogLevel.Information;
+        DrillLog.Noted(Log, level, drill, text);
+        return Audit.AppendAsync(step, DrillVolume.Name, text, drill, caller);
     }
 
     /// <summary>Detaches the drill volume with this ID, if it exists, and deletes it if asked to.</summary>

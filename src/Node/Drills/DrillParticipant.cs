@@ -62,7 +62,8 @@ internal sealed class DrillParticipant(DrillContext services)
         }
 
         routes.MapOrder(DrillRpcs.Release, none => _agent.AskAsync(DrillRpcs.Release, none));
-        routes.MapOrder(DrillRpcs.Note, note => services.RecordAsync(note.Drill, "verdict", note.Text));
+        routes.MapOrder(
+            DrillRpcs.Note, note => services.RecordAsync(note.Drill, EventKinds.DrillVerdict, note.Text));
     }
 
     /// <summary>Records the end of a fault that was armed before this daemon started.</summary>
@@ -155,7 +156,7 @@ internal sealed class DrillParticipant(DrillContext services)
                 : null;
         services.Files.Armed.Keep(request with { Former = former });
         await services.RecordAsync(
-            request.Drill, "armed", $"this node holds {request.Scenario.Name} for at " +
+            request.Drill, EventKinds.DrillArmed, $"this node holds {request.Scenario.Name} for at " +
             $"most {request.FaultNs / DrillRules.Second} s: {request.Scenario.Means}");
         long deadlineNs = BootClock.NowNs + request.FaultNs;
 
@@ -188,7 +189,7 @@ internal sealed class DrillParticipant(DrillContext services)
 
         if (await DrillContext.ProblemOfAsync(AttachAsync()) is { } problem)
         {
-            _ = await DrillContext.ProblemOfAsync(services.RecordAsync(request.Drill, "stuck",
+            _ = await DrillContext.ProblemOfAsync(services.RecordAsync(request.Drill, EventKinds.DrillStuck,
                 $"a move was interrupted ({problem}); to fix that: qublk volume attach {former.Volume}"));
         }
     }
@@ -250,8 +251,10 @@ internal sealed class DrillParticipant(DrillContext services)
         }
 
         string? problem = await DrillContext.ProblemOfAsync(fault?.Undone is { } seen
-            ? services.RecordAsync(request.Drill, "undone", $"this node's fault is gone: {seen}")
-            : services.RecordAsync(request.Drill, "stuck", "the end of this node's fault is not confirmed; " +
+            ? services.RecordAsync(
+                request.Drill, EventKinds.DrillUndone, $"this node's fault is gone: {seen}")
+            : services.RecordAsync(request.Drill, EventKinds.DrillStuck,
+                "the end of this node's fault is not confirmed; " +
                 $"to end it: {fault?.UndoByHand ?? "systemctl restart qublk-drill.service"}"));
         if (problem is null && services.Files.Armed.Read()?.Drill == request.Drill)
         {

@@ -198,7 +198,7 @@ internal sealed class DrillReview
             { Silences: true } =>
             [
                 ($"the cluster found node {target} silent", _evidence.Nodes.SelectMany(node => node.Records)
-                    .Any(record => record.Kind == "node-silent" && record.Subject == target)),
+                    .Any(record => record.Kind == EventKinds.NodeSilent.Name && record.Subject == target)),
             ],
             { Harm: Harm.Restart } when _request.Roles.IsMounted =>
             [

@@ -22,7 +22,7 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
     private readonly long _beganNs = BootClock.NowNs - (long)Math.Max(
         (services.Time.GetUtcNow() - drill.Report.BeganAt).TotalNanoseconds, 0);
 
-    private readonly HashSet<string> _recorded = new(StringComparer.Ordinal);
+    private readonly HashSet<EventKind> _recorded = [];
     private readonly TaskCompletionSource<ProbeResult> _checked = new();
     private volatile DrillView _view = DrillService.ViewOf(drill, DrillStage.Preparing);
     private volatile DrillWatch? _watch;
@@ -74,7 +74,7 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
             }
 
             DrillLog.Failed(services.Log, _request.Drill, failure);
-            await RecordAsync("failed", $"the drill ended without a report: {failure.Message}");
+            await RecordAsync(EventKinds.DrillFailed, $"the drill ended without a report: {failure.Message}");
             end = _view;
         }
 
@@ -97,7 +97,7 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
         return new SiteRehearsal(services, _request, () => Volatile.Read(ref _abort), ending).RunAsync(
             async clones =>
             {
-                await RecordAsync("begun", $"the clones are served at {Phrase.And(clones)}");
+                await RecordAsync(EventKinds.DrillBegun, $"the clones are served at {Phrase.And(clones)}");
                 _view = _view with { Stage = DrillStage.Active, Clones = clones };
             },
             _checked.Task);
@@ -176,18 +176,18 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
             _ = await DrillContext.ProblemOfAsync(ScrubRotAsync());
         }
 
-        (string Step, string? Text)[] steps =
+        (EventKind Step, string? Text)[] steps =
         [
-            ("baseline", machine.Stage == DrillStage.Baseline
+            (EventKinds.DrillBaseline, machine.Stage == DrillStage.Baseline
                 ? $"the load runs undisturbed for at least {_request.Request.SteadySeconds} s" : null),
-            ("proven", fault?.Proof is { } proof ? $"the fault took effect: {proof}" : null),
-            ("aborted", machine.Abort is { } why ? $"the drill is aborted: {why}" : null),
-            ("ended", fault?.Undone is { } seen ? $"the fault is over: {seen}" : null),
-            ("stuck", machine.IsStuck
+            (EventKinds.DrillProven, fault?.Proof is { } proof ? $"the fault took effect: {proof}" : null),
+            (EventKinds.DrillAborted, machine.Abort is { } why ? $"the drill is aborted: {why}" : null),
+            (EventKinds.DrillEnded, fault?.Undone is { } seen ? $"the fault is over: {seen}" : null),
+            (EventKinds.DrillStuck, machine.IsStuck
                 ? $"the end of the fault is not confirmed; {DrillReview.UndoOf(drill, fault)}" : null),
-            ("in-sync", machine.InSyncNs is null ? null : "all affected replicas are in sync"),
+            (EventKinds.DrillInSync, machine.InSyncNs is null ? null : "all affected replicas are in sync"),
         ];
-        foreach ((string step, string? text) in steps.Where(one => one.Text is not null))
+        foreach ((EventKind step, string? text) in steps.Where(one => one.Text is not null))
         {
             await RecordAsync(step, text!);
         }
@@ -214,7 +214,8 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
             throw new CommandException(ExitCode.Busy, $"the cluster has changed since the start: {change}");
         }
 
-        await RecordAsync("arming", $"the prechecks still hold; {_request.Scenario.Name} is next");
+        await RecordAsync(
+            EventKinds.DrillArming, $"the prechecks still hold; {_request.Scenario.Name} is next");
         _ = Advance(machine, watch);
         if (machine.Abort is not null)
         {
@@ -232,7 +233,7 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
             machine.Arm(BootClock.NowNs);
         }
 
-        await RecordAsync("begun", $"the drill {_request.Scenario.Summary}: node {_view.Node}");
+        await RecordAsync(EventKinds.DrillBegun, $"the drill {_request.Scenario.Summary}: node {_view.Node}");
         if (Volatile.Read(ref _abort) is null)
         {
             // The fault itself may swallow the answer. One that never began shows as not proven.
@@ -242,7 +243,7 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
     }
 
     // Each step is recorded once.
-    private async Task RecordAsync(string step, string text)
+    private async Task RecordAsync(EventKind step, string text)
     {
         if (!_recorded.Add(step))
         {

@@ -109,7 +109,8 @@ internal sealed class DrillService
             if (survey.Refusal is { } refusal && !request.IsDryRun)
             {
                 _ = await DrillContext.ProblemOfAsync(_services.RecordAsync(
-                    asked.Drill, "refused", $"{request.Scenario} is refused: {refusal}", caller));
+                    asked.Drill, EventKinds.DrillRefused,
+                    $"{request.Scenario} is refused: {refusal}", caller));
             }
 
             if (survey.Refusal is not null || request.IsDryRun)
@@ -218,7 +219,7 @@ internal sealed class DrillService
         DrillRun run = _run = new DrillRun(_services, drill);
         try
         {
-            await _services.RecordAsync(asked.Drill, "started",
+            await _services.RecordAsync(asked.Drill, EventKinds.DrillStarted,
                 $"{asked.Scenario.Name} at level {drill.Report.Level} on node {run.View.Node}; it affects " +
                 string.Join(", ",
                     drill.Report.Affected.Select(one => one.Volume).DefaultIfEmpty("no volume")),

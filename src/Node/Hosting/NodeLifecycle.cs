@@ -82,7 +82,7 @@ internal sealed class NodeLifecycle(
             directory.DiskFindings = disk;
             await StartAsync();
             context.Events.Add(
-                "node-begun", named.Name!,
+                EventKinds.NodeBegun, named.Name!,
                 $"node {named.Name} belongs to cluster {directory.Identity!.Cluster}");
         });
 

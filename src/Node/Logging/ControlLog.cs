@@ -7,9 +7,9 @@ namespace Ublk.Node.Logging;
 internal static class ControlLog
 {
     public static void Noted(ILogger log, ControlNote note) => LogValues.Log(
-        log, EventKinds.LogLevelOf(note.Kind), new EventId(40, nameof(Noted)), $"{note.Kind}: {note.Text}",
+        log, note.Kind.LogLevel, new EventId(40, nameof(Noted)), $"{note.Kind}: {note.Text}",
         failure: null,
-        new("Kind", note.Kind), new("Text", note.Text),
-        new(note.Kind.StartsWith("node-", StringComparison.Ordinal) ? "Peer" : "Volume", note.Subject),
+        new("Kind", note.Kind.Name), new("Text", note.Text),
+        new(note.Kind.Name.StartsWith("node-", StringComparison.Ordinal) ? "Peer" : "Volume", note.Subject),
         new(LogValues.Template, "{Kind}: {Text}"));
 }

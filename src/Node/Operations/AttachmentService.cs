@@ -121,7 +121,7 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
 
         // An operator who stops waiting must not leave the volume detached.
         await cluster.MoveAsync(volume, from, to, CancellationToken.None);
-        events.Add("volume-moved", volume, $"volume {volume} is attached to node {to.Name} now");
+        events.Add(EventKinds.VolumeMoved, volume, $"volume {volume} is attached to node {to.Name} now");
         return await cluster.ChangedVolumeAsync(volume, cancellationToken);
     }
 

@@ -38,7 +38,7 @@ internal sealed class AuthorityService(ClusterAccess cluster, NodeService nodes,
 
         state = await ChangeAsync(new AuthorityChange(Replaces: false, old), cancellationToken);
         events.Add(
-            "authority-rotated", cluster.Node.Identity.Name,
+            EventKinds.AuthorityRotated, cluster.Node.Identity.Name,
             "the cluster has a new certificate authority, and trusts the old ones no more");
         return new RotationView(
             [.. state.Accesses.Select(access => access.Name)],

@@ -35,7 +35,7 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
     public ILogger Log { get; } = host.Context.Logs.CreateLogger("qublk");
 
     /// <inheritdoc cref="VolumeLog.Tell"/>
-    public void Tell(string volume, string kind, string text) =>
+    public void Tell(string volume, EventKind kind, string text) =>
         Log.Tell(host.Context.Events, volume, kind, text);
 
     public Task ReportDamageAsync(

@@ -213,8 +213,8 @@ internal sealed class ControlLoop : IAsyncDisposable
         if (problem is not null)
         {
             string text = $"{action.Reason}; the action failed and will be retried: {problem}";
-            _events.Add("control-failed", action.Volume, text);
-            ControlLog.Noted(_log, new ControlNote("control-failed", action.Volume, text));
+            _events.Add(EventKinds.ControlFailed, action.Volume, text);
+            ControlLog.Noted(_log, new ControlNote(EventKinds.ControlFailed, action.Volume, text));
         }
         else if (action is TakeOverAction taken && node.Metadata.State.Volume(taken.Volume) is { } volume)
         {

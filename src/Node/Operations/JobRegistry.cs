@@ -184,14 +184,14 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
                 bool isKept = cluster.Metadata.IsLeader || _local.Jobs.Any(own => own.Id == job.Id);
                 if (!_announced.ContainsKey(job.Id))
                 {
-                    events.Add("job-began", job.Subject, $"job {job.Id}: {job.Title}", isKept);
+                    events.Add(EventKinds.JobBegan, job.Subject, $"job {job.Id}: {job.Title}", isKept);
                 }
 
                 if (!job.IsRunning && _announced.GetValueOrDefault(job.Id, true))
                 {
                     _lastEnded = [.. _lastEnded.Append(job).TakeLast(ClusterRules.KeptJobs)];
                     events.Add(
-                        job.ExitCode == 0 ? "job-done" : "job-failed", job.Subject,
+                        job.ExitCode == 0 ? EventKinds.JobDone : EventKinds.JobFailed, job.Subject,
                         $"job {job.Id}: {job.Title}: {job.Result}", isKept);
                 }
             }

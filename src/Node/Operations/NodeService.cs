@@ -80,7 +80,7 @@ internal sealed class NodeService(
         cluster.Node.Addresses.Update(
             cluster.Node.Addresses.Of(record).At(request.Address, request.DataAddress), time.GetUtcNow());
         await cluster.Running.Peers.ExchangeAsync(wanted.Address, record.Id, cancellationToken);
-        events.Add("node-moved", node, $"node {node} is at {wanted.Address}");
+        events.Add(EventKinds.NodeMoved, node, $"node {node} is at {wanted.Address}");
         return await cluster.NodeAsync(node, cancellationToken);
     }
 
@@ -113,7 +113,7 @@ internal sealed class NodeService(
 
         SnapshotInventory.GuardLeftFiles(observed, record.Id);
         await cluster.StandAsync(node, NodeStanding.Removed, cancellationToken);
-        events.Add("node-removed", node, $"node {node} was removed from the cluster");
+        events.Add(EventKinds.NodeRemoved, node, $"node {node} was removed from the cluster");
         return view with { Standing = NodeStanding.Removed };
     }
 
@@ -136,7 +136,7 @@ internal sealed class NodeService(
         record = NodeIn(cluster.Metadata.State, node);
         _ = await cluster.ExecuteAsync(
             new ChangeNode(record.Id, record.Version) { Keys = [key] }, cancellationToken);
-        events.Add("key-rotated", node, $"node {node} has a new key; the old one is refused");
+        events.Add(EventKinds.KeyRotated, node, $"node {node} has a new key; the old one is refused");
         return await cluster.NodeAsync(node, cancellationToken);
     }
 }

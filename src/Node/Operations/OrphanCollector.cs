@@ -77,7 +77,7 @@ internal sealed class OrphanCollector(ClusterAccess cluster, RecentEvents events
                 node.Id, new PeerRemovalRequest(name.Volume, name.Replica, cause), cancellationToken);
         if (reason is null)
         {
-            events.Add("orphan-removed", node.Name, $"{image} was removed from node {node.Name}");
+            events.Add(EventKinds.OrphanRemoved, node.Name, $"{image} was removed from node {node.Name}");
         }
 
         return reason;

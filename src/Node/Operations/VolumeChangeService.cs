@@ -244,7 +244,7 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
                 Unfinished = plan.Unfinished,
             },
             cancellationToken);
-        events.Add("loss-accepted", volume, plan.View.Text);
+        events.Add(EventKinds.LossAccepted, volume, plan.View.Text);
         if (before is { IsTemporary: false } && plan.Unfinished is null)
         {
             NodeRecord to = observed.State.Node(

@@ -103,7 +103,7 @@ internal sealed class VolumeService(
         await cluster.UpdateVolumeAsync(
             volume, now => new ChangeVolume(now.Name, now.Version) { Standing = VolumeStanding.Ready },
             CancellationToken.None);
-        events.Add("volume-created", volume.Name,
+        events.Add(EventKinds.VolumeCreated, volume.Name,
             $"volume {volume.Name}, {Sizes.Format(request.SizeBytes)}, on {volume.Replicas.Count} nodes");
         if (volume.Restore is not null)
         {
@@ -197,7 +197,7 @@ internal sealed class VolumeService(
             state => Task.FromResult<ClusterCommand?>(state.Volume(volume) is { } now && now.Id == record.Id
                 ? new DeleteVolume(volume, now.Version) : null),
             cancellationToken);
-        events.Add("volume-deleted", volume, kept.OfType<string>().FirstOrDefault() is { } reason
+        events.Add(EventKinds.VolumeDeleted, volume, kept.OfType<string>().FirstOrDefault() is { } reason
             ? $"volume {volume} was deleted, but files of a replica may stay as an orphan: {reason}"
             : $"volume {volume} and its replicas were deleted");
     }
@@ -237,7 +237,8 @@ internal sealed class VolumeService(
                 record,
                 now => new RenameVolume(volume, now.Version, request.Name) { HasHashedSerial = hashes },
                 cancellationToken);
-            events.Add("volume-renamed", request.Name, $"volume {volume} is named {request.Name} now");
+            events.Add(
+                EventKinds.VolumeRenamed, request.Name, $"volume {volume} is named {request.Name} now");
         }
 
         return await cluster.ChangedVolumeAsync(request.Name, cancellationToken);
@@ -300,7 +301,7 @@ internal sealed class VolumeService(
         }
         catch (Exception failure) when (failure is CommandException or MetadataException)
         {
-            events.Add("volume-left", volume.Name,
+            events.Add(EventKinds.VolumeLeft, volume.Name,
                 $"volume {volume.Name} could not be created, and cleanup failed: {failure.Message}; delete " +
                 $"it: qublk volume delete {volume.Name}");
         }

@@ -24,7 +24,7 @@ internal sealed class CertificateRenewer : IAsyncDisposable
     private readonly SemaphoreSlim _turn = new(1, 1);
     private readonly CancellationTokenSource _ending = new();
     private readonly Task _running;
-    private readonly Dictionary<string, string> _told = new(StringComparer.Ordinal);
+    private readonly HashSet<EventKind> _told = [];
 
     /// <summary>Starts the keeper.</summary>
     public CertificateRenewer(
@@ -56,11 +56,11 @@ internal sealed class CertificateRenewer : IAsyncDisposable
 
             _credentials.Problem = _plan.ProblemAt(_credentials.Life, _time.GetUtcNow());
             Tell(
-                "certificate", $"the certificate of node {_node.Name}", _credentials.Life.EndsAt,
-                _credentials.Problem);
+                EventKinds.CertificateNotRenewed, $"the certificate of node {_node.Name}",
+                _credentials.Life.EndsAt, _credentials.Problem);
             KeepAuthority();
             string? stays = await _authority.LookAsync(passed, cancellationToken);
-            Tell("authority", "the authority of the cluster", _authority.EndsAt, stays);
+            Tell(EventKinds.AuthorityNotRenewed, "the authority of the cluster", _authority.EndsAt, stays);
         }
         finally
         {
@@ -87,7 +87,8 @@ internal sealed class CertificateRenewer : IAsyncDisposable
             catch (Exception failure) when (!_ending.IsCancellationRequested)
             {
                 // A fault here must not end the renewals, nor the daemon that serves volumes.
-                Tell("authority", "the authority of the cluster", _authority.EndsAt, failure.Message);
+                Tell(EventKinds.AuthorityNotRenewed, "the authority of the cluster", _authority.EndsAt,
+                    failure.Message);
             }
         }
     }
@@ -123,18 +124,18 @@ internal sealed class CertificateRenewer : IAsyncDisposable
     }
 
     // Reports a problem once, until it clears.
-    private void Tell(string kind, string what, DateTimeOffset end, string? problem)
+    private void Tell(EventKind kind, string what, DateTimeOffset end, string? problem)
     {
-        if (problem is not null && _told.TryAdd(kind, problem))
+        if (problem is not null && _told.Add(kind))
         {
             string text = $"{what} expires on {ClockGap.Text(end)} and cannot be renewed; this node keeps " +
                 $"retrying: {problem}";
-            _events.Add($"{kind}-not-renewed", _node.Name, text);
+            _events.Add(kind, _node.Name, text);
             CertificateLog.NotRenewed(_log, text);
         }
         else if (problem is null && _told.Remove(kind))
         {
-            _events.Add($"{kind}-renewed", _node.Name, $"{what} is renewed");
+            _events.Add(EventKinds.EndOf(kind)!, _node.Name, $"{what} is renewed");
         }
     }
 }

@@ -48,7 +48,7 @@ internal sealed class DuplicateGuard(
             string text = $"two daemons had the identity of node {Self.Name} at {time.GetUtcNow():u}: the " +
                 $"one on {other.Place} has stopped, and the one on {place} goes on";
             _met = new Meeting(text, time.GetTimestamp());
-            onMet(new ControlNote("node-duplicated", Self.Name, text));
+            onMet(new ControlNote(EventKinds.NodeDuplicated, Self.Name, text));
         }
 
         return Task.FromResult(new DaemonPresence(_nonce, place));

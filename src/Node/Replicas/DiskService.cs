@@ -78,7 +78,8 @@ internal sealed class DiskService(
         if (isNew || found is not null)
         {
             events.Add(
-                "disk-added", node.Name, $"node {node.Name} has the disk {disk.Name} at {request.Path}");
+                EventKinds.DiskAdded, node.Name,
+                $"node {node.Name} has the disk {disk.Name} at {request.Path}");
         }
 
         return (await cluster.NodeAsync(node.Name, cancellationToken)).DiskOf(disk.Name)!;
@@ -166,6 +167,6 @@ internal sealed class DiskService(
         await cluster.UpdateNodeAsync(
             node, now => new SetDisks(now.Id, now.Version, [.. now.Disks.Except([DiskIn(now, name)])]),
             cancellationToken);
-        events.Add("disk-removed", node, $"disk {name} was removed from node {node}");
+        events.Add(EventKinds.DiskRemoved, node, $"disk {name} was removed from node {node}");
     }
 }

@@ -248,7 +248,7 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             {
                 warnings[id] = $"the replicas of volume {volume.Name} differ, so reads may return wrong " +
                     $"data; repair them: qublk volume scrub {volume.Name}";
-                cluster.Tell(volume.Name, "replicas-differ", warnings[id]);
+                cluster.Tell(volume.Name, EventKinds.ReplicasDiffer, warnings[id]);
                 await cluster.ReportDamageAsync(volume, found, []);
             }
         }

@@ -75,7 +75,7 @@ internal sealed class SourceService(ClusterAccess cluster, SnapshotService snaps
         _ = await cluster.ExecuteAsync(demote, call.Ended);
         foreach (VolumeRecord volume in volumes.Where(one => one.Role != SiteRole.Demoted))
         {
-            cluster.Tell(volume.Name, "volume-demoted", StandbyRules.Demoted(volume.Name));
+            cluster.Tell(volume.Name, EventKinds.VolumeDemoted, StandbyRules.Demoted(volume.Name));
         }
 
         return ViewsOf(volumes.Select(volume => cluster.Metadata.State.VolumeWithId(volume.Id) ?? volume));

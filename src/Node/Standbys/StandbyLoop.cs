@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
@@ -102,7 +103,7 @@ internal sealed partial class StandbyLoop(
             await running;
             if (standby.Failure() is not null && !standby.IsSwitching)
             {
-                Tell(standby, "standby-resumed", "follows its source again");
+                Tell(standby, EventKinds.StandbyResumed, "follows its source again");
             }
         }
         catch (Exception failure) when (!over.IsCancellationRequested && failure is not MetadataException)
@@ -142,11 +143,11 @@ internal sealed partial class StandbyLoop(
         _ = await _cluster.ExecuteAsync(new ChangeStandby(standby.Id, version) { Problem = problem }, over);
         if (standby.Failure() is null)
         {
-            Tell(standby, "standby-failed", $"cannot follow its source, and tries again: {problem}");
+            Tell(standby, EventKinds.StandbyFailed, $"cannot follow its source, and tries again: {problem}");
         }
     }
 
-    private void Tell(StandbyRecord standby, string kind, string text)
+    private void Tell(StandbyRecord standby, EventKind kind, string text)
     {
         if (_cluster.Metadata.State.VolumeWithId(standby.Members[0].Volume) is { } volume)
         {

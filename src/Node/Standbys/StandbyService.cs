@@ -65,10 +65,10 @@ internal sealed class StandbyService(
         StandbyRecord standby =
             await new StandbyCreation(operations, snapshots, request, time).RunAsync(ended);
         string name = request.Volumes[0];
-        Tell(name, "standby-created", $"standby {name} follows cluster {standby.SourceCluster}");
+        Tell(name, EventKinds.StandbyCreated, $"standby {name} follows cluster {standby.SourceCluster}");
         if (standby.Diverged is { } kept)
         {
-            Tell(name, "standby-diverged",
+            Tell(name, EventKinds.StandbyDiverged,
                 $"standby {name} may have had writes that its source lacks; snapshot {kept} keeps them");
         }
 
@@ -113,7 +113,7 @@ internal sealed class StandbyService(
                 request.IsForced ? new DemoteVolumes([demoted.Id], IsDemoted: false)
                     : throw new CommandException(ExitCode.Busy, StandbyRules.Demoted(volume)),
                 ended);
-            Tell(volume, "standby-promoted", $"volume {volume} is writable again");
+            Tell(volume, EventKinds.StandbyPromoted, $"volume {volume} is writable again");
             return new PromotionView([volume]);
         }
 
@@ -134,7 +134,7 @@ internal sealed class StandbyService(
         var view = new PromotionView(
             [.. volumes.Select(one => one.Name)],
             DateTimeOffset.FromUnixTimeMilliseconds(volumes[0].Common!.AtMs));
-        Tell(volume, "standby-promoted",
+        Tell(volume, EventKinds.StandbyPromoted,
             $"standby {volume} was promoted{(request.IsForced ? " by force" : "")}, with the data of " +
             $"{view.PointAt:u}");
         return await FinishAsync(view, volumes, ended);
@@ -186,7 +186,7 @@ internal sealed class StandbyService(
     {
         VolumeRecord[] all = [.. standby.VolumesIn(_cluster.Metadata.State).OfType<VolumeRecord>()];
         VolumeRecord[] old = [.. all.Where(one => !standby.HasNothingFor(one))];
-        Tell(volume, "standby-promoted",
+        Tell(volume, EventKinds.StandbyPromoted,
             $"standby {volume} was promoted by force, with what it held before it began to follow");
         PromotionView view = await FinishAsync(new([.. old.Select(one => one.Name)]), old, ended);
         List<string> problems = [];
@@ -201,7 +201,7 @@ internal sealed class StandbyService(
             {
                 problems.Add($"volume {empty.Name} has no contents, and is not deleted yet " +
                     $"({failure.Message}); delete it with 'qublk volume delete {empty.Name}'");
-                Tell(empty.Name, "standby-failed", problems[^1]);
+                Tell(empty.Name, EventKinds.StandbyFailed, problems[^1]);
             }
         }
 
@@ -286,6 +286,6 @@ internal sealed class StandbyService(
         return StandbyView.Of(StandbyIn(state, volume), state, time.GetUtcNow());
     }
 
-    private void Tell(string volume, string kind, string text) =>
+    private void Tell(string volume, EventKind kind, string text) =>
         _cluster.Tell(volume, kind, text);
 }

@@ -39,10 +39,10 @@ internal sealed class Chores(ControlOptions options)
     /// <summary>A note without a kind is no event.</summary>
     public static ControlNote NoteOf(Decision decision, string volume) => decision switch
     {
-        End => new ControlNote("control-failed", volume, decision.Text),
+        End => new ControlNote(EventKinds.ControlFailed, volume, decision.Text),
         _ when decision.Text.StartsWith("the rebuild", StringComparison.Ordinal) =>
-            new ControlNote("rebuild-waits", volume, decision.Text),
-        _ => new("", volume, decision.Text),
+            new ControlNote(EventKinds.RebuildWaits, volume, decision.Text),
+        _ => new(EventKinds.None, volume, decision.Text),
     };
 
     public void Collect(UpkeepFacts facts, List<DueStep> steps)
@@ -331,7 +331,7 @@ internal sealed class Chores(ControlOptions options)
         if (step.IsLeavingLost)
         {
             operations.Cluster.Tell(
-                volume.Name, "rebuild",
+                volume.Name, EventKinds.Rebuild,
                 $"replica {step.Leaving!.Id} of volume {volume.Name} is lost, and is being rebuilt");
         }
     }

@@ -122,7 +122,7 @@ internal static class NodePlans
                     snapshot.CopiesIn(state).All(place => place.Node == node.Id)
                 select (volume.Name, snapshot.Name))
             {
-                operations.Cluster.Tell(volume, "snapshot-lost",
+                operations.Cluster.Tell(volume, EventKinds.SnapshotLost,
                     $"snapshot {volume}@{snapshot} is lost: its last copy was on a host that was replaced");
             }
 

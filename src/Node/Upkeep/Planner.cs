@@ -176,7 +176,8 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
 
         plan.Notes.AddRange(steps.Where(one => one.Memory is { Outcome: null, Last: not null }).Select(
             one => new ControlNote(
-                "", volume.Name, $"job {one.Job.Id} ({one.Job.Title}): {one.Memory.Last!.Text}")));
+                EventKinds.None, volume.Name,
+                $"job {one.Job.Id} ({one.Job.Title}): {one.Memory.Last!.Text}")));
     }
 
     private static End Deleted(JobStep step) =>

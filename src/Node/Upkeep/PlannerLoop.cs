@@ -75,7 +75,7 @@ internal sealed partial class PlannerLoop(ClusterOperations operations, StepPlan
             await outdated.Over.CancelAsync();
         }
 
-        foreach (ControlNote note in plan.Notes.Where(one => one.Kind != "").ExceptBy(
+        foreach (ControlNote note in plan.Notes.Where(one => one.Kind != EventKinds.None).ExceptBy(
             _cluster.Node.Work.Notes.Select(one => (one.Kind, one.Subject)), one => (one.Kind, one.Subject)))
         {
             _cluster.Tell(note.Subject, note.Kind, note.Text);

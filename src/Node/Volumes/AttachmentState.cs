@@ -255,13 +255,26 @@ internal sealed class AttachmentState(
 
         string[] away = [.. after.Replicas.Where(replica => after.IsExcluded(replica.Id))
             .Select(replica => $"node {state.Node(replica.Node)?.Name}")];
-        Tell(away.Length == 0 ? "regrouped" : "excluded", away.Length == 0
+        Tell(away.Length == 0 ? EventKinds.Regrouped : EventKinds.Excluded, away.Length == 0
             ? $"volume {Name} writes to all its replicas again"
             : $"volume {Name} goes on with {after.Configuration.Group.Replicas.Count} of its " +
             $"{after.Wanted!.Replicas.Count} replicas, without {Phrase.And(away)}");
     }
 
-    public void Tell(string kind, string text) => host.Tell(Name, kind, text);
+    /// <summary>Records the event of a volume that is served here after a restart or a takeover.</summary>
+    public void RecordResumption(string where)
+    {
+        if (Reason is null)
+        {
+            Tell(EventKinds.Resumed, $"volume {Name} is served again {where}");
+        }
+        else
+        {
+            Tell(EventKinds.TakenOver, $"volume {Name} is served here now, {where}, because {Reason}");
+        }
+    }
+
+    public void Tell(EventKind kind, string text) => host.Tell(Name, kind, text);
 
     private bool NeedsLog() => host.Metadata.State.Volume(Name) is { } volume && AttachmentRules.NeedsLog(
         volume, _excluding,

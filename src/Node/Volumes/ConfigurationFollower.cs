@@ -1,3 +1,4 @@
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
@@ -104,7 +105,8 @@ internal sealed class ConfigurationFollower(
         {
             await attached.ReconfigureAsync(next, size);
             attachment.Tell(
-                "configured", $"configuration {next.Number} of volume {attachment.Name} is in force");
+                EventKinds.Configured,
+                $"configuration {next.Number} of volume {attachment.Name} is in force");
         }
         catch (InvalidOperationException refused)
         {

@@ -338,7 +338,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
 
     private async Task DropAsync(string volume, string why)
     {
-        host.Tell(volume, "lost", $"{why}; its device here fails every request, and is removed");
+        host.Tell(volume, EventKinds.Lost, $"{why}; its device here fails every request, and is removed");
         Lose(volume, why);
         try
         {

@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
@@ -46,8 +47,8 @@ internal sealed partial class ServedVolume
         }
 
         await StartFrontendsAsync(_local.Target!);
-        _attachment.Tell(
-            "attached", $"volume {Name} is attached in epoch {_local.Target!.Epoch}{_frontends.Describe()}");
+        _attachment.Tell(EventKinds.Attached,
+            $"volume {Name} is attached in epoch {_local.Target!.Epoch}{_frontends.Describe()}");
         _following = FollowAsync();
     }
 
@@ -102,7 +103,7 @@ internal sealed partial class ServedVolume
             throw new CommandException(ExitCode.Busy, why);
         }
 
-        _attachment.Tell("shared", $"volume {Name} is shared with this node{_frontends.Describe()}");
+        _attachment.Tell(EventKinds.Shared, $"volume {Name} is shared with this node{_frontends.Describe()}");
     }
 
     private async Task ResumeServingAsync()
@@ -143,10 +144,7 @@ internal sealed partial class ServedVolume
             }
 
             await StartFrontendsAsync(volume);
-            string where = $"in epoch {volume.Epoch}{_frontends.Describe()}";
-            _attachment.Tell(_attachment.Reason is null ? "resumed" : "taken-over", _attachment.Reason is null
-                ? $"volume {Name} is served again {where}"
-                : $"volume {Name} is served here now, {where}, because {_attachment.Reason}");
+            _attachment.RecordResumption($"in epoch {volume.Epoch}{_frontends.Describe()}");
         }
         catch (OperationCanceledException) when (ending.IsCancellationRequested)
         {
@@ -155,8 +153,8 @@ internal sealed partial class ServedVolume
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
             _hasStartFailed = true;
-            _attachment.Tell(
-                "resume-failed", $"volume {Name} is served, but its device or NBD export did not start: " +
+            _attachment.Tell(EventKinds.ResumeFailed,
+                $"volume {Name} is served, but its device or NBD export did not start: " +
                 $"{failure.Message}; detach it and attach it again: qublk volume detach {Name} --force");
         }
 
@@ -176,7 +174,7 @@ internal sealed partial class ServedVolume
         {
             await StartFrontendsAsync();
             _attachment.Tell(
-                "resumed", $"volume {Name} is shared with this node again{_frontends.Describe()}");
+                EventKinds.Resumed, $"volume {Name} is shared with this node again{_frontends.Describe()}");
         }
 
         async Task<bool> TryAsync(Func<Task> step)
@@ -189,8 +187,8 @@ internal sealed partial class ServedVolume
             catch (Exception failure) when (ExitCodes.Of(failure) is not null)
             {
                 _hasStartFailed = true;
-                _attachment.Tell(
-                    "resume-failed", $"volume {Name} is shared with this node, but its device or NBD " +
+                _attachment.Tell(EventKinds.ResumeFailed,
+                    $"volume {Name} is shared with this node, but its device or NBD " +
                     $"export did not start: {failure.Message}; see 'qublk volume explain {Name}'");
                 return false;
             }
@@ -227,7 +225,8 @@ internal sealed partial class ServedVolume
 
         if (await _local.WhyOutdatedAsync(volume) is { } why)
         {
-            _attachment.Tell("outdated", $"{why}; its old device fails every request, and is removed");
+            _attachment.Tell(
+                EventKinds.Outdated, $"{why}; its old device fails every request, and is removed");
             await _frontends.DropAsync();
             await _host.Hook.StopAsync(Name);
         }
@@ -330,7 +329,7 @@ internal sealed partial class ServedVolume
         _nvme?.OnLost(why);
         if (_nvme is null)
         {
-            _attachment.Tell("lost", $"{why}; its device here fails every request, and is removed");
+            _attachment.Tell(EventKinds.Lost, $"{why}; its device here fails every request, and is removed");
         }
 
         _attachment.Loss ??= why;

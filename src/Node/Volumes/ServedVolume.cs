@@ -274,7 +274,8 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
         await EndFollowingAsync();
         _host.Run.ForgetServer(Name); // A turn may have begun or ended meanwhile.
         await _attachment.GiveUpAsync(peerRequest.IsUnshare);
-        _attachment.Tell(peerRequest.IsUnshare ? "unshared" : "detached", peerRequest.IsUnshare
+        EventKind kind = peerRequest.IsUnshare ? EventKinds.Unshared : EventKinds.Detached;
+        _attachment.Tell(kind, peerRequest.IsUnshare
             ? $"volume {Name} is no longer shared with this node" : $"volume {Name} was detached");
     }
 
@@ -315,7 +316,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
         }
         catch (MetadataException)
         {
-            _attachment.Tell("detach-not-recorded",
+            _attachment.Tell(EventKinds.DetachNotRecorded,
                 $"volume {Name} is not attached here, but the metadata could not be updated; " +
                 (_request.IsShare ? $"see 'qublk volume explain {Name}'"
                     : $"correct it with 'qublk volume detach {Name} --force'"));

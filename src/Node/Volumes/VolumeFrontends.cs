@@ -153,7 +153,7 @@ internal sealed class VolumeFrontends(
         }
 
         _reportedEnd = end;
-        host.Tell(request.Volume, "device-ended",
+        host.Tell(request.Volume, EventKinds.DeviceEnded,
             $"volume {request.Volume} has no working device: {end.Reason}; {end.AdviceFor(request.Volume)}");
         if (end.IsRemoved)
         {

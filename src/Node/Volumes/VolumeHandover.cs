@@ -1,3 +1,4 @@
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
@@ -87,7 +88,8 @@ internal sealed class VolumeHandover(VolumeServices host, AttachmentState attach
             await local.StopWriterAsync();
             attachment.Stage = TurnStage.Claiming;
             attachment.Tell(
-                "local-again", $"volume {attachment.Name} reads its replica on this node from now on");
+                EventKinds.LocalAgain,
+                $"volume {attachment.Name} reads its replica on this node from now on");
         }
     }
 

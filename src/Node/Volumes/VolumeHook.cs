@@ -89,13 +89,14 @@ internal sealed class VolumeHook(
                 0 => $"has ended after {time.GetElapsedTime(start).TotalSeconds:F1} s",
                 _ => $"has failed with exit code {code}",
             };
-            log.Tell(events, volume, code == 0 ? "hook" : "hook-failed", $"{what} {end}{said}");
+            log.Tell(
+                events, volume, code == 0 ? EventKinds.Hook : EventKinds.HookFailed, $"{what} {end}{said}");
             return code == 0 ? null : $"{what} {end}{said}";
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null ||
             failure is System.ComponentModel.Win32Exception)
         {
-            log.Tell(events, volume, "hook-failed", $"{what} cannot be run: {failure.Message}");
+            log.Tell(events, volume, EventKinds.HookFailed, $"{what} cannot be run: {failure.Message}");
             return $"{what} cannot be run: {failure.Message}";
         }
     }

@@ -7,12 +7,11 @@ namespace Ublk.Node.Volumes;
 internal static partial class VolumeLog
 {
     /// <summary>Publishes a volume event and logs it.</summary>
-    /// <param name="kind">The event kind, in kebab-case.</param>
-    public static void Tell(this ILogger log, RecentEvents events, string volume, string kind, string text)
+    public static void Tell(
+        this ILogger log, RecentEvents events, string volume, EventKind kind, string text)
     {
         events.Add(kind, volume, text);
-        LogLevel level = EventKinds.LogLevelOf(kind);
-        Said(log, level, volume, kind, text);
+        Said(log, kind.LogLevel, volume, kind.Name, text);
     }
 
     [LoggerMessage(EventId = 1, Message = "volume {Volume}: {Kind}: {Text}")]

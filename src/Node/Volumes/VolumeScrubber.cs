@@ -52,7 +52,7 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
             ScrubReport report = await volume.ScrubAsync(options, difference =>
             {
                 first ??= difference.OffsetBytes;
-                attachment.Tell("scrub-difference", Describe(difference));
+                attachment.Tell(EventKinds.ScrubDifference, Describe(difference));
             });
             ended = ended with
             {
@@ -78,10 +78,11 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
         }
 
         State = ended;
-        attachment.Tell("scrubbed", $"scrub of volume {Name}: {ended.Result}");
+        attachment.Tell(EventKinds.Scrubbed, $"scrub of volume {Name}: {ended.Result}");
         if (first is not null && !DrillVolume.Is(host.Metadata.State.Volume(Name)))
         {
-            attachment.Tell(ended.BlocksNotRepaired > 0 ? "scrub-not-repaired" : "scrub-repaired",
+            attachment.Tell(
+                ended.BlocksNotRepaired > 0 ? EventKinds.ScrubNotRepaired : EventKinds.ScrubRepaired,
                 $"a scrub found corrupt data in volume {Name}: {ended.Result}; see 'qublk volume explain " +
                 $"{Name}'");
         }

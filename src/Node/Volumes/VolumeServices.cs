@@ -62,7 +62,7 @@ internal sealed record VolumeServices
 
     /// <summary>Publishes a volume event and logs it.</summary>
     /// <param name="kind">The event kind, in kebab-case.</param>
-    public void Tell(string volume, string kind, string text) => Log.Tell(Events, volume, kind, text);
+    public void Tell(string volume, EventKind kind, string text) => Log.Tell(Events, volume, kind, text);
 
     /// <summary>The current metadata; null if no leader has answered in time.</summary>
     public async Task<ClusterState?> TryReadAsync(TimeSpan limit, CancellationToken ending)

@@ -153,7 +153,8 @@ public sealed class EventTests
         Assert.Equal(all, (await LinesAsync(cluster.Gamma)).Intersect(all, same), same);
         Assert.All(records.GroupBy(one => $"{one.GetProperty("node")}", same), node => Assert.Equal(
             Enumerable.Range(1, node.Count()), node.Select(one => one.GetProperty("seq").GetInt32())));
-        Assert.All(records, one => Assert.Contains($"{one.GetProperty("kind")}", EventKinds.All.Keys, same));
+        Assert.All(records, one => Assert.Contains(
+            $"{one.GetProperty("kind")}", EventKinds.All.Select(kind => kind.Name), same));
         _ = Assert.Single(all, line => line.Contains("\"kind\":\"job-done\""));
 
         string[] critical = (await cluster.Beta.DoAsync(

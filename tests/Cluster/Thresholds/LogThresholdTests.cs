@@ -197,7 +197,7 @@ public sealed class LogThresholdTests
         log.Open(node.Name, nonce: 1);
         while (files.Firsts.Length < limits.Segments)
         {
-            await log.AppendAsync("request", "cluster", "an old record", drill: null, caller: null);
+            await log.AppendAsync(EventKinds.Request, "cluster", "an old record", drill: null, caller: null);
         }
 
         await log.CloseAsync();

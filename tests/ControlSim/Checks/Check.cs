@@ -1,3 +1,4 @@
+using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Snapshots.Storage;
 
 namespace Ublk.ControlSim;
@@ -26,7 +27,7 @@ internal abstract class Check
     {
     }
 
-    public virtual void OnEvent(Daemon daemon, string kind, string subject)
+    public virtual void OnEvent(Daemon daemon, EventKind kind, string subject)
     {
     }
 

@@ -1,3 +1,5 @@
+using Ublk.ControlPlane.Contracts;
+
 namespace Ublk.ControlSim;
 
 /// <summary>
@@ -25,9 +27,9 @@ internal sealed class LinkCheck(World world) : Check
         Ends.Value.Low.Unreached.Add(Ends.Value.High);
     }
 
-    public override void OnEvent(Daemon daemon, string kind, string subject)
+    public override void OnEvent(Daemon daemon, EventKind kind, string subject)
     {
-        if (kind == "link-broken")
+        if (kind == EventKinds.LinkBroken)
         {
             _ = _named.Add(subject);
         }

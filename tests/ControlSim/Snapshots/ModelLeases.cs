@@ -1,3 +1,4 @@
+using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Replication.Snapshots;
 
@@ -23,7 +24,7 @@ internal sealed class ModelLeases(Daemon daemon)
         routes.MapOrder(SnapshotRpcs.Discard, id =>
         {
             End(id);
-            return Store.DropAsync(id, "snapshot-deleted", "was discarded");
+            return Store.DropAsync(id, EventKinds.SnapshotDeleted, "was discarded");
         });
         routes.Map(SnapshotRpcs.Open, (id, _) => OpenAsync(one => one.Id == id, repairs: true));
         routes.Map(SnapshotRpcs.OpenCopy, (request, _) => OpenAsync(

@@ -1,3 +1,4 @@
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.Node.Snapshots.Storage;
 
@@ -40,7 +41,7 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
         routes.MapOrder(SnapshotRpcs.Delete, request =>
             Leases.IsRead(Required(one => one.Id == request.Id)) && request.SparesRead
                 ? throw new CommandException(ExitCode.Busy, "the snapshot is being read")
-                : DropAsync(request.Id, "snapshot-deleted", "was deleted"));
+                : DropAsync(request.Id, EventKinds.SnapshotDeleted, "was deleted"));
         if (daemon.Host.Level >= ClusterRules.SafeguardsLevel)
         {
             routes.Map(SnapshotRpcs.Space, (query, _) => Task.FromResult(SpaceOf(query)));
@@ -64,7 +65,7 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
         volume.Replicas.FirstOrDefault(one => one.Id == replica) is { } listed
             ? daemon.Host.Disk(listed.Disk).IsReadable : daemon.Storage.Disks.All(disk => disk.IsReadable);
 
-    public void Tell(string volume, string kind, string text) =>
+    public void Tell(string volume, EventKind kind, string text) =>
         daemon.World.Trace?.Invoke($"  {NodeName} {kind}: {text}");
 
     public StoredSnapshot Keep(ModelImage image, CopyRecord record, long? keptAt)
@@ -78,7 +79,7 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
         return ReportOf(image);
     }
 
-    public async Task DropAsync(string id, string kind, string what)
+    public async Task DropAsync(string id, EventKind kind, string what)
     {
         if (Images.FirstOrDefault(one => one.Id == id) is { } image)
         {

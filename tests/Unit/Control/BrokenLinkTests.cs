@@ -39,12 +39,13 @@ public sealed class BrokenLinkTests
         Pass(3000);
         _ = Assert.Single(_resignedMs);
         Assert.Equal(
-            ["link-broken", "metadata-resigned"], _notes.Select(note => note.Kind), StringComparer.Ordinal);
+            ["link-broken", "metadata-resigned"], _notes.Select(note => note.Kind.Name),
+            StringComparer.Ordinal);
         Assert.All(_notes, note => Assert.Contains($"the link between nodes a and {name} is", note.Text));
 
         _broken.Clear();
         Pass(1800);
-        Assert.Equal("link-restored", _notes[^1].Kind);
+        Assert.Equal(EventKinds.LinkRestored, _notes[^1].Kind);
         Assert.All(_nodes.Values, node => Assert.Empty(node.BrokenLinks));
     }
 
@@ -71,7 +72,7 @@ public sealed class BrokenLinkTests
             Pass(1200);
         }
 
-        Assert.Equal("node-silent", Assert.Single(_notes).Kind);
+        Assert.Equal(EventKinds.NodeSilent, Assert.Single(_notes).Kind);
         Assert.Empty(_nodes[1].BrokenLinks);
     }
 
@@ -95,7 +96,7 @@ public sealed class BrokenLinkTests
     {
         _broken.UnionWith([new(1, 4), new(2, 4), new(3, 5)]);
         Pass(60_000);
-        Assert.Equal(3, _notes.Count(note => note.Kind == "link-broken"));
+        Assert.Equal(3, _notes.Count(note => note.Kind == EventKinds.LinkBroken));
         Assert.Empty(_resignedMs);
     }
 
@@ -197,7 +198,7 @@ public sealed class BrokenLinkTests
         Assert.Equal([1u, 2u, 3u], _actions.Cast<TakeOverAction>().Select(action => action.Command.Node));
         Assert.Equal("node b was unable to serve it", _cluster.V.Attachment!.Reason);
         Assert.Contains("no further node is tried", _notes[^1].Text);
-        Assert.InRange(_notes.Count(note => note.Kind == "failover-waits"), 1, 4);
+        Assert.InRange(_notes.Count(note => note.Kind == EventKinds.FailoverWaits), 1, 4);
     }
 
     private void Attach(string name, uint host, string nbd, params uint[] replicas)

@@ -36,15 +36,15 @@ public sealed class ClusterControllerTests
         ControlPlan plan = Pass(2000, 1, 2);
         var taken = Assert.IsType<TakeOverAction>(Assert.Single(plan.Actions));
         Assert.Equal("node c, which has volume v, is silent; node a takes over", taken.Reason);
-        Assert.Contains(plan.Notes, note => note is { Kind: "node-silent", Subject: "c" });
-        Assert.Contains(plan.Notes, note => note is { Kind: "failover", Subject: "v" });
+        Assert.Contains(plan.Notes, note => note is { Kind.Name: "node-silent", Subject: "c" });
+        Assert.Contains(plan.Notes, note => note is { Kind.Name: "failover", Subject: "v" });
         _cluster.Done(taken.Command);
         _controller.End(taken, null, _nowMs);
         Assert.Equal((1u, true), (Attachment.Node, Attachment.IsDevice));
         Assert.Equal("a.example:10809", Attachment.Nbd);
         Assert.Equal("node c was silent", Attachment.Reason);
         Assert.Empty(Pass(5000, 1, 2).Actions);
-        Assert.Contains(Pass(1000, 1, 2, 3).Notes, note => note.Kind == "node-heard");
+        Assert.Contains(Pass(1000, 1, 2, 3).Notes, note => note.Kind == EventKinds.NodeHeard);
     }
 
     [Fact]
@@ -194,7 +194,7 @@ public sealed class ClusterControllerTests
 
         Assert.Equal(why is null ? 0 : 1, plan.Count);
         Assert.All(plan, note => Assert.Contains(why!, note.Text));
-        Assert.Equal(why is not null, _controller.Notes.Any(note => note.Kind == "failover-waits"));
+        Assert.Equal(why is not null, _controller.Notes.Any(note => note.Kind == EventKinds.FailoverWaits));
     }
 
     [Fact]

@@ -27,7 +27,7 @@ public sealed class MaintenanceTests
 
         _cluster.Done(new EndMaintenance(3));
         Assert.Empty(Pass(_options.RebuildMs - 1000, 1, 2, 4));
-        Assert.Equal("node-silent", Assert.Single(_notes).Kind);
+        Assert.Equal(EventKinds.NodeSilent, Assert.Single(_notes).Kind);
         Assert.False(_controller.IsLost(3, _nowMs));
         _ = Pass(2000, 1, 2, 4);
         Assert.True(_controller.IsLost(3, _nowMs));

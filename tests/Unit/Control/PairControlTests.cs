@@ -68,7 +68,7 @@ public sealed class PairControlTests
     {
         _ = Pass(5000, 1, 2, 3);
         Assert.Empty(Pass(5000, 1, 3));
-        Assert.Contains(why, _controller.Notes.Single(note => note.Kind == "failover-waits").Text);
+        Assert.Contains(why, _controller.Notes.Single(note => note.Kind == EventKinds.FailoverWaits).Text);
     }
 
     private FailoverForecast ForecastOf(uint lost) => FailoverForecast.Of(

@@ -129,7 +129,7 @@ public sealed class PlannerObstacleTests
         Assert.Empty(Decide().Actions);
         _nowMs += Goal.GoneMs;
         ControlNote note = Assert.Single(Decide().Notes);
-        Assert.Equal("rebuild-waits", note.Kind);
+        Assert.Equal(EventKinds.RebuildWaits, note.Kind);
         return note.Text;
     }
 

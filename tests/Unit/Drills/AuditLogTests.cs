@@ -68,7 +68,7 @@ public sealed class AuditLogTests : IDisposable
         var log = new AuditLog(_temp.Root, new AuditLimits(), TimeProvider.System);
         for (int i = 0; i < 1500; i++)
         {
-            log.Add("early", "v", "text");
+            log.Add(EventKinds.Named("early"), "v", "text");
         }
 
         Assert.Empty(Directory.GetFileSystemEntries(_temp.Root));
@@ -86,10 +86,11 @@ public sealed class AuditLogTests : IDisposable
     {
         await File.WriteAllTextAsync(Segments.Root, "in the way");
         AuditLog log = await WriteAsync(0);
-        _ = await Assert.ThrowsAsync<IOException>(() => log.AppendAsync("kind", "v", "lost", null, null));
+        _ = await Assert.ThrowsAsync<IOException>(
+            () => log.AppendAsync(EventKinds.Hook, "v", "lost", null, null));
         Assert.NotNull(log.Problem);
         File.Delete(Segments.Root);
-        await log.AppendAsync("kind", "v", "kept", null, null);
+        await log.AppendAsync(EventKinds.Hook, "v", "kept", null, null);
         await log.CloseAsync();
         Assert.Null(log.Problem);
         Assert.Equal("up to 2 records could not be written", log.Read(new()).Records[0].Text);
@@ -109,7 +110,7 @@ public sealed class AuditLogTests : IDisposable
         AuditLog log = await WriteAsync(0);
         for (int i = 0; i < 300; i++)
         {
-            log.Add("kind", "v", $"record {i}");
+            log.Add(EventKinds.Hook, "v", $"record {i}");
         }
 
         await log.CloseAsync();
@@ -125,7 +126,8 @@ public sealed class AuditLogTests : IDisposable
         log.Open("a", 1);
         for (int i = 0; i < count; i++)
         {
-            await log.AppendAsync("kind", "v", $"record {i} with ü and \"\n", null, new Caller(0, "ann"));
+            await log.AppendAsync(
+                EventKinds.Hook, "v", $"record {i} with ü and \"\n", null, new Caller(0, "ann"));
         }
 
         return log;

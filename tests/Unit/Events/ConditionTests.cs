@@ -28,12 +28,17 @@ public sealed class ConditionTests
     public void ALastingConditionIsReportedOnce(string looks, string expected)
     {
         var book = new ConditionTracker(2, []);
-        var trouble = new Condition("quorum-lost", "db");
+        var trouble = new Condition(EventKinds.QuorumLost, "db");
         string told = "";
         foreach (char look in looks)
         {
             told += book.See(look == '_' ? [] : [new(trouble, look == '?' ? null : look == '+')])
-                .SingleOrDefault()?.Kind switch { "quorum-lost" => '!', "quorum-restored" => '.', _ => ' ' };
+                .SingleOrDefault()?.Kind.Name switch
+            {
+                "quorum-lost" => '!',
+                "quorum-restored" => '.',
+                _ => ' ',
+            };
 
             // A restart of the daemon changes nothing for a trouble that was told.
             book = book.Open.Length > 0 ? new ConditionTracker(2, book.Open) : book;
@@ -72,7 +77,8 @@ public sealed class ConditionTests
     [Fact]
     public void ReplacingAReplicaClearsItsCondition()
     {
-        Condition[] open = [new("replica-out-of-sync", "db", 9), new("replica-out-of-sync", "db", 1)];
+        Condition[] open =
+            [new(EventKinds.ReplicaOutOfSync, "db", 9), new(EventKinds.ReplicaOutOfSync, "db", 1)];
         Assert.StartsWith("replica 9 of volume db is no longer needed",
             Assert.Single(
                 new ConditionTracker(2, open).See(VolumeConditions.OfReplaced(s_state, open))).Text);
@@ -84,7 +90,7 @@ public sealed class ConditionTests
         VolumeRecord volume = s_volume with { Wanted = new GroupRecord([1, 2, 3, 4], 2) };
         ClusterState state = s_state with { Volumes = [volume] };
         Assert.Equal("replica-out-of-sync", KindsOf(VolumeConditions.Of(state, volume, writer: null)));
-        Assert.Empty(VolumeConditions.OfReplaced(state, [new("replica-out-of-sync", "db", 4)]));
+        Assert.Empty(VolumeConditions.OfReplaced(state, [new(EventKinds.ReplicaOutOfSync, "db", 4)]));
     }
 
     [Fact]

@@ -1,43 +1,33 @@
-using System.Text.RegularExpressions;
+using System.Text.Json;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Node.Monitoring.Conditions;
 using Ublk.Tests.Unit.Tidy;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Events;
 
-/// <summary>The table of severities against the source and the manual, and the filters on it.</summary>
-public sealed partial class EventKindTests
+/// <summary>The kinds of events against the manual, and the filters on them.</summary>
+public sealed class EventKindTests
 {
-    [Fact]
-    public void TheTableHasExactlyTheKindsThatTheSourceEmits()
-    {
-        string[] emitted =
-        [
-            .. Repository.Files.Where(file =>
-                file.Split('/') is ["src", "Node" or "ControlPlane" or "Cli", ..] &&
-                Path.GetExtension(file) == ".cs")
-                .SelectMany(file => KindsIn(file, File.ReadAllText(Repository.Full(file)))),
-        ];
-        Assert.Empty(emitted.Except(EventKinds.All.Keys, StringComparer.Ordinal));
-
-        // This also shows that the search still finds every way of emitting.
-        Assert.Empty(EventKinds.All.Keys.Except(emitted, StringComparer.Ordinal));
-    }
-
     [Theory]
-    [InlineData("""_events.Add("new-kind", volume.Name, $"it is {"new"}");""")]
-    [InlineData("""host.Tell(volume, "new-kind", "a text");""")]
-    [InlineData("""events.Add(""" + "\n" + """    isNew ? "new-kind" : other, subject, "a text");""")]
-    public void TheSearchFindsANewKind(string code) =>
-        Assert.Contains("new-kind", KindsIn("A.cs", code), StringComparer.Ordinal);
+    [InlineData("quorum-lost")]
+    [InlineData("of-a-newer-release")]
+    [InlineData("")]
+    public void OnlyTheNameOfAKindIsStoredOrSent(string name)
+    {
+        string json = $$"""[{"kind":"{{name}}","subject":"db","replica":2}]""";
+        Condition[] read = JsonSerializer.Deserialize(json, ConditionJson.Default.ConditionArray)!;
+        Assert.Equal(new Condition(EventKinds.Named(name), "db", 2), Assert.Single(read));
+        Assert.Equal(json, JsonSerializer.Serialize(read, ConditionJson.Default.ConditionArray));
+    }
 
     [Fact]
     public void TheManualListsEachConditionWithItsSeverityAndEnd()
     {
         string manual = File.ReadAllText(Repository.Full("docs/reference/events.md"));
-        Assert.All(EventKinds.All.Where(kind => kind.Value > EventSeverity.Note), kind => Assert.Contains(
-            $"| `{kind.Key}` | {ValueWords.Of(kind.Value)} | " +
-            (EventKinds.EndOf(kind.Key) is { } end ? $"`{end}` |" : "|"), manual));
+        Assert.All(EventKinds.All.Where(kind => kind.Severity > EventSeverity.Note), kind => Assert.Contains(
+            $"| `{kind}` | {ValueWords.Of(kind.Severity)} | " +
+            (EventKinds.EndOf(kind) is { } end ? $"`{end}` |" : "|"), manual));
     }
 
     [Theory]
@@ -62,48 +52,4 @@ public sealed partial class EventKindTests
     [InlineData("request", "cluster", "POST /v1/volumes {\"name\":\"db2\",", false)]
     public void AVolumeIsNotANodeOfItsName(string kind, string subject, string text, bool passes) =>
         Assert.Equal(passes, new EventFilter(EventSeverity.Note, "db").Passes(kind, subject, text));
-
-    private static IEnumerable<string> KindsIn(string file, string code)
-    {
-        IEnumerable<Match> steps = Path.GetFileName(file) == "DrillRun.cs" ? Step().Matches(code) : [];
-        foreach (Match call in Emission().Matches(code).Concat(steps))
-        {
-            foreach (string word in Word().Matches(call.Groups["arguments"].Value)
-                .Select(one => one.Groups["word"].Value))
-            {
-                foreach (string kind in KindsOfWord(file, call, word))
-                {
-                    yield return kind;
-                }
-            }
-        }
-    }
-
-    private static string[] KindsOfWord(string file, Match call, string word)
-    {
-        if (file.Contains("/Drills/"))
-        {
-            return [$"drill-{word}"];
-        }
-
-        if (Path.GetFileName(file) == "CertificateRenewer.cs")
-        {
-            return [$"{word}-not-renewed", $"{word}-renewed"];
-        }
-
-        bool isCondition = call.Value.StartsWith("new Condition", StringComparison.Ordinal);
-        return isCondition && EventKinds.EndOf(word) is { } end ? [word, end] : [word];
-    }
-
-    // A call that makes an event, up to its text.
-    [GeneratedRegex("""(?:[eE]vents\??\.Add|[aA]udit\??\.Add|(?<![.\w])Add(?=\("daemon)|\bTell|""" +
-        """\bDropAsync|\bRecordAsync|\bRecordOf|\bAppendAsync(?=\(")|new ControlNote|new Condition|""" +
-        """(?<=BoottimeNs.*\n.*)\bKind(?= = ))(?:\(| = )(?<arguments>(?:"[a-z-]+"|[^";])*)""")]
-    private static partial Regex Emission();
-
-    [GeneratedRegex("""^ +\((?<arguments>"[a-z-]+"), """, RegexOptions.Multiline)]
-    private static partial Regex Step();
-
-    [GeneratedRegex("\"(?<word>[a-z-]+)\"")]
-    private static partial Regex Word();
 }

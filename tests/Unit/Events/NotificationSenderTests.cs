@@ -132,8 +132,8 @@ public sealed class NotificationSenderTests : IDisposable, IReceiver
     {
         var audit = new AuditLog(_temp.Root, new AuditLimits(), TimeProvider.System);
         var events = new RecentEvents(TimeProvider.System, audit.Add);
-        events.Add("attached", "db", "a note");
-        Array.ForEach(texts, text => events.Add("lost", "db", text));
+        events.Add(EventKinds.Attached, "db", "a note");
+        Array.ForEach(texts, text => events.Add(EventKinds.Lost, "db", text));
         audit.Open("a", 1);
         if (until is not null)
         {

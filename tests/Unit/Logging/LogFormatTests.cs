@@ -38,7 +38,7 @@ public sealed class LogFormatTests
     public void TheControllerNamesItsSubjectBesideItsText(string kind, string member)
     {
         using var log = new CapturedLog(LogFormat.Json);
-        ControlLog.Noted(log.Log, new ControlNote(kind, "db", "why"));
+        ControlLog.Noted(log.Log, new ControlNote(EventKinds.Named(kind), "db", "why"));
         JsonElement line = JsonDocument.Parse(Assert.Single(log.Close())).RootElement;
         Assert.Equal($"{kind}: why", line.GetProperty("Message").GetString());
         Assert.Equal("db", line.GetProperty("State").GetProperty(member).GetString());

@@ -125,7 +125,7 @@ internal sealed class RemoteHost : IRemoteNode, IAsyncDisposable
     public async Task<string[]> AuditAsync()
     {
         await StopAsync();
-        await _audit.AppendAsync("end", "", "", null, null);
+        await _audit.AppendAsync(EventKinds.Named("end"), "", "", null, null);
         return
         [
             .. _audit.Read(new AuditRequest()).Records

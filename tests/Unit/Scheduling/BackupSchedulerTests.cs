@@ -32,7 +32,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         _scheduler = new BackupScheduler(
             this,
             new BackupSchedulerContext(
-                "/socket", Scratch, () => _spareBytes, RunAsync, note => _events.Add(note.Kind)),
+                "/socket", Scratch, () => _spareBytes, RunAsync, note => _events.Add(note.Kind.Name)),
             _clock);
         Set(schedule => schedule);
     }

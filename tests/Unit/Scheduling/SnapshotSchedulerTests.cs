@@ -322,6 +322,6 @@ public sealed class SnapshotSchedulerTests
             (_, name, _) => _read.Contains(name)
                 ? throw new CommandException(ExitCode.Busy, "it is being read")
                 : Task.FromResult(_shelf.RemoveAll(one => one.Name == name)),
-            note => _events.Add(note.Kind)),
+            note => _events.Add(note.Kind.Name)),
         _clock);
 }

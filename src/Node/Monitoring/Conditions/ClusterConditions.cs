@@ -18,7 +18,7 @@ internal static class ClusterConditions
     {
         foreach (VolumeRecord volume in state.Volumes.Where(volume => !DrillVolume.Is(volume)))
         {
-            var condition = new Condition("host-silent", volume.Name);
+            var condition = new Condition(EventKinds.HostSilent, volume.Name);
             NodeRecord? host = volume.Attachment is { } there ? state.Node(there.Node) : null;
             if (host is null)
             {
@@ -50,7 +50,7 @@ internal static class ClusterConditions
     {
         foreach (VolumeRecord volume in state.Volumes)
         {
-            var condition = new Condition("backup-overdue", volume.Name);
+            var condition = new Condition(EventKinds.BackupOverdue, volume.Name);
             IReadOnlyList<VolumeRecord> each = volume.ByBackupSchedule(state);
             if (each.FirstOrDefault(one => ScheduleRules.IsOverdue(one, nowMs))?.BackupSchedule is { } late)
             {
@@ -65,7 +65,7 @@ internal static class ClusterConditions
                     condition, false, $"the backup of volume {volume.Name} is not overdue");
             }
 
-            condition = new Condition("backup-stranded", volume.Name);
+            condition = new Condition(EventKinds.BackupStranded, volume.Name);
             if (each.Select(one => one.BackupSchedule!)
                 .FirstOrDefault(one => ScheduleRules.IsStranded(one, state))
                 is { } schedule)
@@ -86,12 +86,12 @@ internal static class ClusterConditions
     /// <summary>Accesses that end soon. The leader tells.</summary>
     public static IEnumerable<ConditionObservation> OfAccesses(ClusterState state, DateTimeOffset now) =>
         AccessExpiry.In(state, now).Select(access => new ConditionObservation(
-            new Condition("remote-access-expires", access.Name), true, access.Describe()));
+            new Condition(EventKinds.RemoteAccessExpires, access.Name), true, access.Describe()));
 
     /// <summary>A voter tells of its own log.</summary>
     /// <param name="problem">Why it does not run; null if it does.</param>
     public static ConditionObservation OfLog(string self, string? problem) => new(
-        new Condition("metadata-log-failed", self), problem is not null,
+        new Condition(EventKinds.MetadataLogFailed, self), problem is not null,
         problem is null ? $"node {self} has no failed log of the metadata any more"
             : $"node {self} does not vote on the metadata: {problem}");
 
@@ -100,7 +100,7 @@ internal static class ClusterConditions
     /// <param name="nodes">The nodes as this one sees them; empty if it has not asked.</param>
     public static ConditionObservation OfLeader(string self, string? leader, IReadOnlyList<NodeView> nodes)
     {
-        var condition = new Condition("metadata-no-leader", self);
+        var condition = new Condition(EventKinds.MetadataNoLeader, self);
         string away = string.Join(", ", nodes.Where(node => !node.IsReachable && node.Name != self)
             .Select(node => node.Name).DefaultIfEmpty("none"));
         if (leader is not null)

@@ -89,8 +89,8 @@ internal sealed class ConditionMonitor(MonitoringContext services)
         ClusterState state = node.Metadata.State;
         ILookup<string, AttachmentReport> writers = (await node.Volumes.ReportAsync())
             .ToLookup(report => report.Volume, StringComparer.Ordinal);
-        string[] silent =
-            [.. node.Control.Notes.Where(note => note.Kind == "node-silent").Select(note => note.Subject)];
+        string[] silent = [.. node.Control.Notes.Where(note => note.Kind == EventKinds.NodeSilent)
+            .Select(note => note.Subject)];
         uint[] heard = [.. node.Control.Heard().Where(one => one.AgeMs < services.Settings.Control.SilenceMs)
             .Select(one => one.Node)];
         string? leader = node.Metadata.Leader is not { } address ? null
@@ -98,7 +98,7 @@ internal sealed class ConditionMonitor(MonitoringContext services)
 
         // The other nodes are asked only while it matters which of them tells.
         bool asks = leader is null && state.Node(node.Identity.Node) is not null &&
-            !open.Any(condition => condition.Kind == "metadata-no-leader");
+            !open.Any(condition => condition.Kind == EventKinds.MetadataNoLeader);
         IReadOnlyList<NodeView> nodes = !asks ? []
             : await services.Operations.Nodes.NodesAsync(CancellationToken.None);
         return

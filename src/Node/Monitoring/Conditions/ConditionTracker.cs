@@ -6,7 +6,7 @@ namespace Ublk.Node.Monitoring.Conditions;
 /// <param name="Kind">The kind of the event that tells of it.</param>
 /// <param name="Subject">The volume or node.</param>
 /// <param name="Replica">The replica's number; 0 for none.</param>
-internal readonly record struct Condition(string Kind, string Subject, uint Replica = 0);
+internal readonly record struct Condition(EventKind Kind, string Subject, uint Replica = 0);
 
 /// <summary>What one look shows of a trouble.</summary>
 /// <param name="IsThere">Null if the look proves neither that it is there nor that it is over.</param>
@@ -43,7 +43,7 @@ internal sealed class ConditionTracker(int looks, IEnumerable<Condition> told)
                 seen[condition] = Math.Min(before + 1, looks);
             }
 
-            string? kind = isThere switch
+            EventKind? kind = isThere switch
             {
                 false when isTold => EventKinds.EndOf(condition.Kind),
                 true when before + 1 == looks => condition.Kind,

@@ -23,19 +23,20 @@ internal static class DiskConditions
         string left = $"{Sizes.Format(freeBytes)} of {Sizes.Format(totalBytes)} are free";
         bool isFull = freeBytes < FullBytes || replicas.Any(one => one.Fault == ReplicaFault.NoSpace);
         yield return new ConditionObservation(
-            new Condition("disk-full", node), IsPresent(isFull, hasEnded: freeBytes >= totalBytes / 100),
+            new Condition(EventKinds.DiskFull, node),
+            IsPresent(isFull, hasEnded: freeBytes >= totalBytes / 100),
             isFull ? $"{disk.Title()} is full, and its replicas fail writes: {left}; free some space"
                 : $"{disk.Title()} is no longer full: {left}");
         bool isLow = freeBytes < totalBytes / 10;
         yield return new ConditionObservation(
-            new Condition("disk-nearly-full", node),
+            new Condition(EventKinds.DiskNearlyFull, node),
             isFull ? null : IsPresent(isLow, hasEnded: freeBytes >= totalBytes / 8),
             isLow ? $"{disk.Title()} is nearly full: {left}; free some space"
                 : $"{disk.Title()} has enough space again: {left}");
     }
 
     public static ConditionObservation OfNewFiles(DiskView disk) => new(
-        new Condition("disk-unwritable", SubjectOf(disk)), disk.Problem is not null,
+        new Condition(EventKinds.DiskUnwritable, SubjectOf(disk)), disk.Problem is not null,
         disk.Problem is null ? $"{disk.Title()} takes new files again"
             : $"{disk.Title()} takes no new files ({disk.Problem}), so it gets no new replicas");
 
@@ -45,13 +46,13 @@ internal static class DiskConditions
         uint id = replica.Name.Replica;
         string label = $"replica {id} of volume {volume.Name} on node {node}";
         yield return new ConditionObservation(
-            new Condition("replica-damaged", volume.Name, id), replica.Damage is not null,
+            new Condition(EventKinds.ReplicaDamaged, volume.Name, id), replica.Damage is not null,
             $"{label} has corrupt data ({replica.Damage}); to repair it: qublk volume scrub {volume.Name}");
 
         // A failed replica is opened again and again; only one that has caught up has recovered.
         bool hasFailed = replica.Fault is not (ReplicaFault.None or ReplicaFault.NoSpace);
         yield return new ConditionObservation(
-            new Condition("replica-failed", volume.Name, id),
+            new Condition(EventKinds.ReplicaFailed, volume.Name, id),
             IsPresent(hasFailed, hasEnded: replica is { IsOpen: true, MissingRegions: 0 }),
             hasFailed
                 ? $"{label} cannot be used ({replica.Problem ?? ValueWords.Of(replica.Fault)}); " +

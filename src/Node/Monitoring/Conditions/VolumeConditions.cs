@@ -24,7 +24,7 @@ internal static class VolumeConditions
 
         foreach (ReplicaRecord replica in needed)
         {
-            var condition = new Condition("replica-out-of-sync", volume.Name, replica.Id);
+            var condition = new Condition(EventKinds.ReplicaOutOfSync, volume.Name, replica.Id);
             if (volume.IsExcluded(replica.Id))
             {
                 yield return new ConditionObservation(
@@ -67,7 +67,7 @@ internal static class VolumeConditions
     private static ConditionObservation Quorum(
         VolumeRecord volume, AttachmentReport? writer, Func<uint, PlaceReport?> placeOf)
     {
-        var condition = new Condition("quorum-lost", volume.Name);
+        var condition = new Condition(EventKinds.QuorumLost, volume.Name);
         // Each turn of a shared volume connects anew, so two looks may both find a writer that just began.
         if (writer is not { Places.Count: > 0, Stage: PrimaryStage.Serving or PrimaryStage.Claiming } ||
             (volume.Sharing is not null && writer.Stage == PrimaryStage.Claiming &&

@@ -43,7 +43,7 @@ internal sealed record Notice
     public static Notice Of(string cluster, AuditRecord record)
     {
         string severity = ValueWords.Of(EventKinds.SeverityOf(record.Kind));
-        string? ends = EventKinds.EndedBy(record.Kind);
+        string? ends = EventKinds.Named(record.Kind).Ends?.Name;
         string message = string.Concat(record.Text.Select(one => char.IsControl(one) ? ' ' : one));
         return new Notice
         {

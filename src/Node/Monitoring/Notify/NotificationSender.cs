@@ -45,7 +45,7 @@ internal sealed class NotificationSender(
             Task grown = services.Audit.Grown;
             AuditPage page = await RetryAsync(() => services.Audit.Read(new AuditRequest(_done)), ending);
             foreach (AuditRecord record in page.Records.Where(
-                one => EventKinds.Reaches(one.Kind, services.Least) && _repeats.IsNews(one)))
+                one => EventKinds.Named(one.Kind).Reaches(services.Least) && _repeats.IsNews(one)))
             {
                 await DeliverAsync(Notice.Of(services.Cluster, record), ending);
                 Store(record.Seq);
@@ -99,7 +99,7 @@ internal sealed class NotificationSender(
 
         if (_isFailing)
         {
-            Tell("notify-resumed", $"{name} of node {services.Node} accepts events again");
+            Tell(EventKinds.NotifyResumed, $"{name} of node {services.Node} accepts events again");
         }
 
         (_isFailing, _isSkipping) = (false, _isSkipping && IsAboutDelivery(notice));
@@ -114,7 +114,7 @@ internal sealed class NotificationSender(
         if (!_isFailing && !IsAboutDelivery(notice))
         {
             _isFailing = true;
-            Tell("notify-failed",
+            Tell(EventKinds.NotifyFailed,
                 $"{name} of node {services.Node} accepts no events ({delivery.Text}); they wait in the " +
                 "audit log; to try it: qublk events test");
         }
@@ -126,13 +126,13 @@ internal sealed class NotificationSender(
         if (!_isSkipping && !IsAboutDelivery(notice))
         {
             _isSkipping = true;
-            Tell("notify-skipped",
+            Tell(EventKinds.NotifySkipped,
                 $"{name} of node {services.Node} does not accept event {notice.Seq} ({delivery.Text}); " +
                 "such events are left out; to see them: qublk events --since 1d");
         }
     }
 
-    private void Tell(string kind, string text) =>
+    private void Tell(EventKind kind, string text) =>
         services.Log.Tell(services.Events, kind, services.Node, text);
 
     // Delivery goes on if the position cannot be stored: a restart then only repeats events.

@@ -7,22 +7,23 @@ namespace Ublk.Node.Monitoring.Notify;
 internal static partial class NotifyLog
 {
     /// <summary>Publishes an event, and logs it.</summary>
-    public static void Tell(this ILogger log, RecentEvents events, string kind, string subject, string text)
+    public static void Tell(
+        this ILogger log, RecentEvents events, EventKind kind, string subject, string text)
     {
         events.Add(kind, subject, text);
-        LogLevel level = EventKinds.SeverityOf(kind) switch
+        LogLevel level = kind.Severity switch
         {
             EventSeverity.Critical => LogLevel.Error,
             EventSeverity.Warning => LogLevel.Warning,
             _ => LogLevel.Information,
         };
-        if (EventKinds.IsAboutNode(kind))
+        if (kind.IsAboutNode)
         {
-            OfNode(log, level, kind, text);
+            OfNode(log, level, kind.Name, text);
         }
         else
         {
-            OfVolume(log, level, subject, kind, text);
+            OfVolume(log, level, subject, kind.Name, text);
         }
     }
 

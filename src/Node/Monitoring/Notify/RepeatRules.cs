@@ -15,7 +15,7 @@ internal sealed class RepeatRules
     /// <summary>Whether a record is news; call once for each, in order.</summary>
     public bool IsNews(AuditRecord record)
     {
-        if (record.Kind is not ("control-failed" or "job-failed"))
+        if (record.Kind != EventKinds.ControlFailed.Name && record.Kind != EventKinds.JobFailed.Name)
         {
             return true;
         }

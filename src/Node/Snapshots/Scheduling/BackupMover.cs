@@ -50,7 +50,7 @@ internal sealed class BackupMover(RunningNode node, TimeProvider time)
                     is { Status: CommandStatus.Done })
             {
                 string subject = schedule.Name ?? state.VolumeWithId(owner)!.Name;
-                node.Services.Tell(subject, "backup-moved",
+                node.Services.Tell(subject, EventKinds.BackupMoved,
                     $"node {next.Name} makes the backups of {(owner is null ? "schedule" : "volume")} " +
                     $"{subject} to {schedule.Repository} now, because node " +
                     $"{ScheduleRules.NodeNameOf(schedule, state)} is lost or leaving");

@@ -79,14 +79,15 @@ internal sealed class BackupScheduler(
         if (result.Problem is not { } problem)
         {
             return volume.Backups is { LastFailure: not null } or { LastRun.Problem: not null }
-                ? new ControlNote("backup-resumed", volume.Name, $"{what} has succeeded again")
-                : new ControlNote("backup-done", volume.Name, $"{what} is done");
+                ? new ControlNote(EventKinds.BackupResumed, volume.Name, $"{what} has succeeded again")
+                : new ControlNote(EventKinds.BackupDone, volume.Name, $"{what} is done");
         }
 
         var next = DateTimeOffset.FromUnixTimeMilliseconds(
             BackupTimetable.NextRunMs(volume.BackupSchedule!, result, (volume.Backups?.FailedRuns ?? 0) + 1));
         return new ControlNote(
-            "backup-failed", volume.Name, $"{what} has failed, and runs again at {next:u}: {problem}");
+            EventKinds.BackupFailed, volume.Name,
+            $"{what} has failed, and runs again at {next:u}: {problem}");
     }
 
     private static ControlNote NoteOfTrial(VolumeRecord volume, BackupResultRecord result)
@@ -94,12 +95,12 @@ internal sealed class BackupScheduler(
         string what = $"the trial restore of volume {volume.Name} from {result.Repository}";
         if (result.Problem is { } problem)
         {
-            return new ControlNote("trial-failed", volume.Name, $"{what} has failed: {problem}");
+            return new ControlNote(EventKinds.TrialFailed, volume.Name, $"{what} has failed: {problem}");
         }
 
         return volume.Backups?.LastTrial?.Problem is null
-            ? new ControlNote("trial-passed", volume.Name, $"{what} has passed")
-            : new ControlNote("trial-recovered", volume.Name, $"{what} has passed again");
+            ? new ControlNote(EventKinds.TrialPassed, volume.Name, $"{what} has passed")
+            : new ControlNote(EventKinds.TrialRecovered, volume.Name, $"{what} has passed again");
     }
 
     private async Task<string?> BackUpAsync(

@@ -99,8 +99,9 @@ internal sealed class SnapshotScheduler(SnapshotSchedulerContext context, TimePr
 
         if (problem is not null != last is { Failures: > 0 })
         {
-            context.Tell(problem is not null ? new ControlNote("snapshot-missed", volume.Name, problem)
-                : new ControlNote("snapshot-resumed", volume.Name,
+            context.Tell(problem is not null
+                ? new ControlNote(EventKinds.SnapshotMissed, volume.Name, problem)
+                : new ControlNote(EventKinds.SnapshotResumed, volume.Name,
                     $"the snapshot schedule of volume {volume.Name} works again"));
         }
 

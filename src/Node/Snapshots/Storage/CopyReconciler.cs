@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 
@@ -16,9 +17,9 @@ internal interface ICopyStore
 
     bool IsKnown(VolumeRecord volume, uint? replica);
 
-    Task DropAsync(string id, string kind, string what);
+    Task DropAsync(string id, EventKind kind, string what);
 
-    void Tell(string volume, string kind, string text);
+    void Tell(string volume, EventKind kind, string text);
 }
 
 /// <summary>Does the steps of <see cref="CopyUpkeep"/>: for each volume one at a time.</summary>
@@ -167,7 +168,7 @@ internal sealed class CopyReconciler(
             await (step switch
             {
                 CopyAction.Delete delete =>
-                    store.DropAsync(KeptOf(delete.Copy).Files.Id, "snapshot-deleted", "was deleted"),
+                    store.DropAsync(KeptOf(delete.Copy).Files.Id, EventKinds.SnapshotDeleted, "was deleted"),
                 CopyAction.Report report => ReportAsync(volume, report.Command, ending),
                 CopyAction.Adopt adopt => AdoptAsync(volume, KeptOf(adopt.Copy), ending),
                 _ => maker.FetchAsync(volume, (CopyAction.Fetch)step, ending),
@@ -183,7 +184,7 @@ internal sealed class CopyReconciler(
             upkeep.TooFewBytes = (failure as NoRoomException)?.AvailableBytes ?? upkeep.TooFewBytes;
             if (isNews && step is CopyAction.Fetch fetch)
             {
-                store.Tell(volume.Name, "snapshot-not-copied",
+                store.Tell(volume.Name, EventKinds.SnapshotNotCopied,
                     $"node {store.NodeName} has no copy of snapshot {volume.Name}@{fetch.Snapshot.Name}, " +
                     $"and tries again: {failure.Message}");
             }
@@ -197,7 +198,7 @@ internal sealed class CopyReconciler(
         foreach (SnapshotRecord lost in report.Gone.Select(id => state.Snapshot(new(before.Id, id)))
             .OfType<SnapshotRecord>().Where(one => one.Copies.Count == 0))
         {
-            store.Tell(before.Name, "snapshot-lost",
+            store.Tell(before.Name, EventKinds.SnapshotLost,
                 $"snapshot {before.Name}@{lost.Name} is lost: its last copy, on node {store.NodeName}, is " +
                 "gone");
         }
@@ -220,7 +221,7 @@ internal sealed class CopyReconciler(
         if (store.Copies.Contains(copy))
         {
             await ExecuteAsync(new RecordSnapshots([new(volume.Id, snapshot)], IsAdoption: true), ending);
-            store.Tell(volume.Name, "snapshot-adopted",
+            store.Tell(volume.Name, EventKinds.SnapshotAdopted,
                 $"snapshot {volume.Name}@{snapshot.Name} on node {store.NodeName} is recorded in the " +
                 "metadata");
         }

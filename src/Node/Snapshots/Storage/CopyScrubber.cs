@@ -97,7 +97,7 @@ internal sealed class CopyScrubber(SnapshotStore store, IRpcClient nodes, Volume
             return false;
         }
 
-        await store.DropAsync(copy.Files.Id, "snapshot-damaged", "was damaged, and is copied anew");
+        await store.DropAsync(copy.Files.Id, EventKinds.SnapshotDamaged, "was damaged, and is copied anew");
         return true;
     }
 

@@ -47,7 +47,7 @@ internal sealed class RepairingImage(KeptCopy copy, SavedImage own, IRpcClient n
 
             if (Interlocked.Increment(ref _repairs) == 1)
             {
-                host.Tell(copy.Record.Volume, "snapshot-damaged",
+                host.Tell(copy.Record.Volume, EventKinds.SnapshotDamaged,
                     $"a copy of snapshot {copy.Record} is read from another node where it is damaged, and " +
                     $"{(StaysDamaged ? "cannot be" : "is")} repaired: {damage.Message}");
             }

@@ -87,7 +87,7 @@ internal sealed class SnapshotFolders(VolumeServices host)
             if (ProblemOf(() => Load(snapshots, onFound)) is { } problem)
             {
                 _unread[snapshots] = $"{problem}; fix that, and restart the daemon";
-                host.Tell(NodeName, "snapshot-unreadable", _unread[snapshots]);
+                host.Tell(NodeName, EventKinds.SnapshotUnreadable, _unread[snapshots]);
             }
         }
 
@@ -135,7 +135,7 @@ internal sealed class SnapshotFolders(VolumeServices host)
             }
             catch (IOException failure)
             {
-                host.Tell(NodeName, "snapshot-unreadable",
+                host.Tell(NodeName, EventKinds.SnapshotUnreadable,
                     $"{failure.Message}; the snapshot is not shown, and its files stay");
             }
         }

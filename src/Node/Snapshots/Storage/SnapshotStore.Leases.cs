@@ -317,7 +317,7 @@ internal sealed partial class SnapshotStore
     }
 
     private void TellOfCut(string volume, string? problem) => host.Tell(
-        volume, problem is null ? "snapshot-abandoned" : "snapshot-dropped",
+        volume, problem is null ? EventKinds.SnapshotAbandoned : EventKinds.SnapshotDropped,
         $"a cut of volume {volume} on node {NodeName} " +
         (problem is null ? "has ended, because its command has gone" : $"was dropped: {problem}"));
 }

@@ -52,7 +52,7 @@ internal sealed partial class SnapshotStore(
     private CopyReconciler Reconciler => field ??=
         new(this, new CopyMaker(this, nodes, host), host.Metadata, levels, host.Node.Value, host.Time);
 
-    public void Tell(string volume, string kind, string text) => host.Tell(volume, kind, text);
+    public void Tell(string volume, EventKind kind, string text) => host.Tell(volume, kind, text);
 
     /// <summary>Runs until it is cancelled, and then ends all holds.</summary>
     public async Task RunAsync(Func<Task, Task> watch, CancellationToken ending)
@@ -138,7 +138,8 @@ internal sealed partial class SnapshotStore(
 
         Add(copy);
         host.Tell(
-            copy.Record.Volume, "snapshot-copied", $"snapshot {copy.Record} is copied to node {NodeName}");
+            copy.Record.Volume, EventKinds.SnapshotCopied,
+            $"snapshot {copy.Record} is copied to node {NodeName}");
     }));
 
     /// <summary>Replaces the record of a copy, unless that was deleted meanwhile.</summary>
@@ -192,7 +193,7 @@ internal sealed partial class SnapshotStore(
 
         foreach (KeptCopy kept in Copies.Where(one => one.Record.Replica == replica))
         {
-            await DropAsync(kept.Files.Id, "snapshot-deleted", "was deleted with its replica");
+            await DropAsync(kept.Files.Id, EventKinds.SnapshotDeleted, "was deleted with its replica");
         }
 
         await Task.Run(() => SnapshotFiles.DeleteAll(image + SnapshotFiles.Suffix));
@@ -201,7 +202,7 @@ internal sealed partial class SnapshotStore(
 
     /// <summary>Deletes a copy. Its readings end before its image shrinks.</summary>
     /// <param name="what">Ends the sentence of the event.</param>
-    public async Task DropAsync(string id, string kind, string what)
+    public async Task DropAsync(string id, EventKind kind, string what)
     {
         KeptCopy? kept;
         Task readers;
@@ -345,14 +346,15 @@ internal sealed partial class SnapshotStore(
         SnapshotLease lease = Renewed(request.Id);
         var copy = new KeptCopy(lease.Files, lease.RecordOf(request)) { KeptAt = host.Time.GetTimestamp() };
         Add(copy);
-        host.Tell(lease.Volume, "snapshot-created", $"snapshot {copy.Record} is kept on node {NodeName}");
+        host.Tell(
+            lease.Volume, EventKinds.SnapshotCreated, $"snapshot {copy.Record} is kept on node {NodeName}");
         return ReportOf(copy);
     }
 
     private async Task DiscardAsync(string id)
     {
         await EndAsync(id, "its coordinator gave it up");
-        await DropAsync(id, "snapshot-deleted", "was deleted, because its command failed");
+        await DropAsync(id, EventKinds.SnapshotDeleted, "was deleted, because its command failed");
     }
 
     private Task DeleteAsync(PeerDeleteRequest request)
@@ -362,7 +364,7 @@ internal sealed partial class SnapshotStore(
             CopyRecord record = Required(copy => copy.Files.Id == request.Id).Record;
             return request.SparesRead && ReadersOf(request.Id).Any()
                 ? throw new CommandException(ExitCode.Busy, $"snapshot {record} is being read")
-                : DropAsync(request.Id, "snapshot-deleted", "was deleted");
+                : DropAsync(request.Id, EventKinds.SnapshotDeleted, "was deleted");
         }
     }
 

@@ -91,7 +91,7 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
             : $"snapshots took more than their {Sizes.Format(quota.LimitBytes)} ('serve --snapshot-room')";
         if (victim.Use != SpaceUse.Cut)
         {
-            await store.DropAsync(victim.Id, "snapshot-dropped", $"was dropped: {why}");
+            await store.DropAsync(victim.Id, EventKinds.SnapshotDropped, $"was dropped: {why}");
             return TimeSpan.Zero;
         }
 

@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Frontend.Nvme;
@@ -92,7 +93,7 @@ internal sealed class NvmeFrontend(VolumeServices host, AttachmentState attachme
     public void OnLost(string why)
     {
         _isOutdated |= local.Target is { HasLostWrites: true };
-        attachment.Tell(_isOutdated ? "host-fenced" : "detached", _isOutdated
+        attachment.Tell(_isOutdated ? EventKinds.HostFenced : EventKinds.Detached, _isOutdated
             ? $"{why}; its NVMe host cannot use it until it disconnects and connects again"
             : $"{why}; its writer on this node has ended");
     }

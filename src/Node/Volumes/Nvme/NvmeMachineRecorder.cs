@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Metadata.Nvme;
 
@@ -38,7 +39,7 @@ internal sealed class NvmeMachineRecorder(VolumeServices host)
         {
             if (volume.Refusal is null)
             {
-                host.Tell(volume.Name, "second-machine",
+                host.Tell(volume.Name, EventKinds.SecondMachine,
                     $"volume {volume.Name} refuses the machine at {address}, because another one with the " +
                     $"same NQN has used it; see 'qublk volume explain {volume.Name}'");
             }
