@@ -1,4 +1,6 @@
+using Ublk.Testing;
 using Ublk.Uring;
+using Ublk.Uring.Abi;
 using Ublk.Uring.Native;
 using Xunit;
 
@@ -34,25 +36,24 @@ public sealed class LoopThreadTests
         await thread.StopAsync();
     }
 
-    // The kernel shows only how many threads of the whole host are in iowait, so these must outnumber others.
+    // The kernel counts iowait only for the whole host, but shows the system call in which a thread sleeps.
     [Fact]
     public async Task AnIdleLoopIsNotInIoWait()
     {
-        const string Waiting = "procs_blocked ";
-        LoopThread[] threads = await Task.WhenAll(Enumerable.Range(0, 200)
-            .Select(_ => LoopThread.StartAsync(s_options, TimeProvider.System, _ => { })));
-        try
+        const string IoUringEnter = "426";
+        using LoopThread thread = await LoopThread.StartAsync(s_options, TimeProvider.System, _ => { });
+        string? task = await thread.Loop.InvokeAsync(() => new FileInfo("/proc/thread-self").LinkTarget);
+
+        // The call's number, the ring, the entries to submit, the completions to wait for, and the flags.
+        string[] call = [];
+        await Wait.UntilAsync(() =>
         {
-            Assert.SkipUnless(threads[0].Loop.Ring.CanWaitIdle, "this kernel has no waits without iowait");
-            await Task.Delay(200, TestContext.Current.CancellationToken);
-            string line = (await File.ReadAllLinesAsync("/proc/stat", TestContext.Current.CancellationToken))
-                .Single(one => one.StartsWith(Waiting, StringComparison.Ordinal));
-            Assert.InRange(int.Parse(line[Waiting.Length..], provider: null), 0, threads.Length / 2);
-        }
-        finally
-        {
-            await Task.WhenAll(threads.Select(thread => thread.StopAsync()));
-        }
+            call = File.ReadAllText($"/proc/{task}/syscall").Split(' ');
+            return call is [IoUringEnter, _, _, not "0x0", ..];
+        }, "the loop does not go to sleep");
+        var flags = (EnterFlags)Convert.ToUInt32(call[4], 16);
+        Assert.Equal(thread.Loop.Ring.CanWaitIdle, flags.HasFlag(EnterFlags.NoIoWait));
+        await thread.StopAsync();
     }
 
     [Fact]
