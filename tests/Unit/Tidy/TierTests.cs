@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Xml.Linq;
 using Ublk.Testing;
 using Xunit;
 
@@ -66,6 +67,27 @@ public sealed class TierTests
                 Assert.Contains(Path.GetFileNameWithoutExtension(path), run, StringComparer.Ordinal);
             });
     }
+
+    [Theory]
+    [MemberData(nameof(Suites))]
+    public void DotnetTestSelectsTheQuickTierOfASuite(string suite)
+    {
+        IEnumerable<string> filters =
+            from step in s_steps
+            where step is ["quick", _, _, "suite", string name, ..] && name == suite
+            from pair in step.Zip(step.Skip(1))
+            where pair.First is "-trait" or "-trait-"
+            select $"{(pair.First == "-trait" ? "--filter-trait" : "--filter-not-trait")} {pair.Second}";
+        var project = XDocument.Load(Repository.Full($"tests/{suite}/Ublk.Tests.{suite}.csproj"));
+        Assert.Equal(
+            string.Join(' ', filters), project.Descendants("QuickTests").SingleOrDefault()?.Value ?? "");
+    }
+
+    // 'dotnet sln add' may bring it back.
+    [Fact]
+    public void TheSolutionHasNoConfigurationNamedDebug() => Assert.False(
+        File.ReadAllText(Repository.Full("Ublk.sln")).Contains("\tDebug|", StringComparison.Ordinal),
+        "remove the configuration Debug from Ublk.sln, or dotnet test runs code that is not optimized");
 
     // The runner itself says what each step selects.
     [Theory]
