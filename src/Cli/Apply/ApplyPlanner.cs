@@ -207,22 +207,20 @@ internal sealed partial class ApplyPlanner
         Add(StepKind.Resize, $"grow it from {ByteSize.Exact(found.SizeBytes)} to {ByteSize.Exact(size)}");
     }
 
-    // A job names its volume only in its title; one that is about a node shows by its new replica.
+    // Of a job that is about a node, the volume waits only for a new replica that it has already.
     private string? ChangeUnderWay
     {
         get
         {
             JobView[] jobs =
             [
-                .. _cluster.Jobs.Where(job =>
-                    job.Stage == JobStage.Running &&
-                        !job.Title.StartsWith(JobRecord.CatchUpTitle, StringComparison.Ordinal) &&
-                        !job.Title.StartsWith(JobRecord.ScrubTitle, StringComparison.Ordinal) &&
-                        !job.Title.StartsWith("scrub ", StringComparison.Ordinal)),
+                .. _cluster.DescribedJobs().Where(job => job.Stage == JobStage.Running &&
+                    job.KnownKind() is not (JobKind.CatchUp or JobKind.Scrub or JobKind.ScheduledScrub)),
             ];
-            string own = $" of volume {_wanted.Name} ";
-            JobView? job =
-                jobs.FirstOrDefault(one => $"{one.Title} ".Contains(own, StringComparison.Ordinal)) ??
+            bool IsOwn(JobView one) =>
+                one.Node is null && one.Volumes?.Contains(_wanted.Name, StringComparer.Ordinal) == true &&
+                one.KnownKind() is not (JobKind.Balance or JobKind.Rollback or JobKind.Clone);
+            JobView? job = jobs.FirstOrDefault(IsOwn) ??
                 (_found!.Replicas.All(replica => replica.IsWanted()) ? null : jobs.FirstOrDefault());
             if (job is not null)
             {

@@ -111,7 +111,8 @@ internal sealed class JoinCommands
         if (request.Replaces is not null)
         {
             ClusterView cluster = await session.Cluster.CallAsync(ClusterApi.Status, session.Ended);
-            if (cluster.Jobs.LastOrDefault(job => job.Title == ReplaceNode.TitleOf(node.Name)) is { } job)
+            if (cluster.DescribedJobs().LastOrDefault(
+                job => job.KnownKind() == JobKind.NodeReplacement && job.Node == node.Name) is { } job)
             {
                 await ScheduleNotice.TellAsync(session, node.Name);
                 TellOfDisks(session.Output, node);

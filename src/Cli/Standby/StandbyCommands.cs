@@ -173,7 +173,8 @@ internal sealed class StandbyCommands(CompletionNames names)
             StandbyView now = await RequiredAsync(session, name);
             bool isCurrent = now.Problem != begun.Problem ||
                 session.Context.Time.GetElapsedTime(start).TotalSeconds > RetrySeconds;
-            if (!HasArrived(now) && isCurrent && StandbyRules.IsLackOfSpace(now.Problem))
+            if (!HasArrived(now) && isCurrent &&
+                (now.Reason ?? ReleasedTexts.ReasonOfRound(now.Problem)) == Reasons.NoSpace)
             {
                 throw new CommandException(ExitCode.Failure,
                     $"standby {name} exists, but its last round has failed: {now.Problem}. It goes on by " +

@@ -5,6 +5,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Client;
 
@@ -253,11 +254,10 @@ internal sealed class AdminConnection : IDisposable
         };
     }
 
-    // This client sends only the routes and members of its own release. Older daemons use these words.
+    // This client sends only the routes and members of its own release.
     private static bool IsUnknownThere(Problem problem) => problem.ExitCode == (int)ExitCode.Usage &&
         ((HttpStatusCode)problem.Status is HttpStatusCode.NotFound or HttpStatusCode.MethodNotAllowed ||
-        problem.Detail.StartsWith("there is no member '", StringComparison.Ordinal) ||
-        problem.Detail.EndsWith(" takes no body; send none", StringComparison.Ordinal));
+        ReleasedTexts.IsRefusalOfBody(problem.Detail));
 
     private CommandException Broken(string why) =>
         new(ExitCode.Failure, $"the daemon at {_link.Place} disconnected ({why})", "see 'qublk status'");

@@ -276,6 +276,22 @@ internal sealed record JobView
     /// <summary>Human-readable title.</summary>
     public required string Title { get; init; }
 
+    /// <summary>
+    /// What it does: replica-change, replica-replacement, scrub, rollback, clone, node-drain, disk-drain,
+    /// maintenance, node-replacement or balance. The cluster itself begins catch-up, unfinished-change,
+    /// rebuild, scheduled-scrub and policy. Releases up to 0.4 omit the kind, volumes, node and replica.
+    /// </summary>
+    public string? Kind { get; init; }
+
+    /// <summary>The volume that it is about, if any, and all that it still has to work on.</summary>
+    public IReadOnlyList<string>? Volumes { get; init; }
+
+    /// <summary>The node that it is about; absent for none.</summary>
+    public string? Node { get; init; }
+
+    /// <summary>The replica that leaves, if it is about one volume; otherwise absent.</summary>
+    public uint? Replica { get; init; }
+
     /// <summary>Its stage.</summary>
     public required JobStage Stage { get; init; }
 

@@ -126,6 +126,9 @@ internal sealed record StandbyView
     /// <summary>Why the last round has failed; absent if it has not.</summary>
     public string? Problem { get; init; }
 
+    /// <summary>no-space if that round has lacked space; otherwise absent.</summary>
+    public string? Reason { get; init; }
+
     public static StandbyView Of(StandbyRecord standby, ClusterState state, DateTimeOffset now)
     {
         VolumeRecord[] volumes = standby.VolumesIn(state);
@@ -144,6 +147,7 @@ internal sealed record StandbyView
             Diverged = volumes.Select(one => one.Readable(standby.Diverged, state)).Max(one => one?.Name),
             Fallback = standby.WholeStateIn(state) is { IsFallback: true } own ? own.Name : null,
             IsSwitching = standby.IsSwitching ? true : null, Problem = standby.Failure(),
+            Reason = ReleasedTexts.ReasonOfRound(standby.Failure()),
             IsPaused = standby.IsPausedIn(state) ? true : null,
         };
     }

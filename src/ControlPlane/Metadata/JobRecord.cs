@@ -26,14 +26,21 @@ internal enum JobStepKind
 /// <summary>Why a job was begun. The cluster itself begins those from <see cref="CatchUp"/> on.</summary>
 internal enum JobKind
 {
-    Command,
+    /// <summary>Adds or removes a replica.</summary>
+    ReplicaChange,
+    ReplicaReplacement,
+    Scrub,
+    Rollback,
+    Clone,
     NodeDrain,
     DiskDrain,
     Maintenance,
     NodeReplacement,
     Balance,
     CatchUp,
+    UnfinishedChange,
     Rebuild,
+    ScheduledScrub,
     Policy,
 }
 
@@ -110,6 +117,7 @@ internal sealed record JobStep(JobStepKind Kind, string Volume)
 
 /// <summary>Accepted work. The metadata leader carries it out, whichever node that is.</summary>
 /// <param name="Subject">The volume or node that it is about.</param>
+/// <param name="Title">Its first words store its kind; see <see cref="ReleasedTexts"/>.</param>
 internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<JobStep> Steps)
 {
     /// <summary>Begins the title of <see cref="CatchUp"/>.</summary>
@@ -123,19 +131,10 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
 
     public const string NodeDrainTitle = "drain of node ", DiskDrainTitle = "drain of disk ";
     public const string MaintenanceTitle = "maintenance of node ", BalanceTitle = "balance of the nodes";
+    public const string ReplacementTitle = "replacement of replica ";
 
     /// <summary>Begins the result of a job that an operator has cancelled.</summary>
     public const string Cancelled = "cancelled";
-
-    // Releases store the kind only as the beginning of the title, so these are part of the format.
-    private static readonly (string Prefix, JobKind Kind)[] s_kinds =
-    [
-        (NodeDrainTitle, JobKind.NodeDrain), (DiskDrainTitle, JobKind.DiskDrain),
-        (BalanceTitle, JobKind.Balance),
-        (MaintenanceTitle, JobKind.Maintenance), (ReplaceNode.TitleOf(""), JobKind.NodeReplacement),
-        (CatchUpTitle, JobKind.CatchUp), ("unfinished change", JobKind.CatchUp), ("rebuild", JobKind.Rebuild),
-        (UpkeepTitle + "rebuild", JobKind.Rebuild), (UpkeepTitle, JobKind.Policy),
-    ];
 
     public ulong Id { get; init; }
 
@@ -165,8 +164,7 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
     public bool IsRunning => Steps.Count > 0;
 
     [JsonIgnore]
-    public JobKind Kind =>
-        Array.Find(s_kinds, one => Title.StartsWith(one.Prefix, StringComparison.Ordinal)).Kind;
+    public JobKind Kind => ReleasedTexts.KindOfJob(Title);
 
     /// <summary>
     /// Whether no command has begun it, so that it makes way for the deletion of its volume.
@@ -175,7 +173,7 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
     public bool IsUnasked => Kind >= JobKind.CatchUp;
 
     [JsonIgnore]
-    public bool IsCancelled => Result?.StartsWith(Cancelled, StringComparison.Ordinal) == true;
+    public bool IsCancelled => ReleasedTexts.IsCancellation(Result);
 
     public bool Concerns(VolumeRecord volume) => Steps.Any(step => step.Volume == volume.Id);
 

@@ -110,8 +110,8 @@ internal static class ScheduleRules
 
         // It has given its name to its successor, and no record links the two.
         NodeRecord[] later = [.. state.Nodes.Where(node => node.Id > own.Id && !IsReplaced(node))];
-        NodeRecord[] successors =
-            [.. later.Where(node => state.Jobs.Any(job => job.Title == ReplaceNode.TitleOf(node.Name)))];
+        NodeRecord[] successors = [.. later.Where(
+            node => state.Jobs.Any(job => job.Kind == JobKind.NodeReplacement && job.Subject == node.Name))];
         return later.FirstOrDefault(node => node.Address == own.Address)?.Name ??
             (successors is [var only] ? only.Name : own.Name);
     }

@@ -13,9 +13,7 @@ internal static class StandbyRules
 
     public const string CalledOff = "the switch was called off";
 
-    private const string NoSwitch = "it did not switch: ", Earlier = ". An earlier round failed: ";
     private const string PointPrefix = "point", FallbackPrefix = "point-before";
-    private const string WasDemoted = "was demoted for";
     private const int MostKept = 200;
     private const long MostSeconds = 7 * 86_400, LeastBytesPerSecond = 64 << 10;
 
@@ -140,28 +138,17 @@ internal static class StandbyRules
         _ => null,
     };
 
-    /// <summary>Whether a round has failed for lack of space. The metadata keeps only the text.</summary>
-    public static bool IsLackOfSpace(string? problem) => problem is not null &&
-        (problem.Contains("not enough space", StringComparison.OrdinalIgnoreCase) ||
-            problem.Contains("no space", StringComparison.Ordinal) ||
-            problem.Contains("no room", StringComparison.Ordinal));
-
     /// <summary>Ends a switch, and is no failure. The metadata ends a switch only with a problem.</summary>
     public static ChangeStandby GiveUpSwitch(this StandbyRecord standby, string why) =>
-        new(standby.Id, standby.Version)
-        {
-            Problem = NoSwitch + why + (standby.Failure() is { } failure ? Earlier + failure : ""),
-        };
+        new(standby.Id, standby.Version) { Problem = ReleasedTexts.JoinProblems(why, standby.Failure()) };
 
     /// <summary>The reason given to <see cref="GiveUpSwitch"/>, until the next round has ended.</summary>
     public static string? WhyNoSwitch(this StandbyRecord standby) =>
-        standby.Problem?.StartsWith(NoSwitch, StringComparison.Ordinal) == true
-            ? standby.Problem[NoSwitch.Length..].Split(Earlier)[0] : null;
+        ReleasedTexts.SplitProblems(standby.Problem).WhyNoSwitch;
 
     /// <summary>Why it cannot follow its source; null if it can.</summary>
     public static string? Failure(this StandbyRecord standby) =>
-        standby.WhyNoSwitch() is null ? standby.Problem
-            : standby.Problem!.Split(Earlier, 2).ElementAtOrDefault(1);
+        ReleasedTexts.SplitProblems(standby.Problem).Failure;
 
     /// <summary>Asking the source would not give certainty: a demotion may still be on its way.</summary>
     public static string MayBeDemoted(IEnumerable<string> sources) =>
@@ -177,15 +164,12 @@ internal static class StandbyRules
 
     /// <summary>Why a demoted source refuses a standby that is not recorded as its successor.</summary>
     public static string DemotedFor(string volume, string? successor) => successor is null or UnnamedSuccessor
-        ? $"volume {volume} {WasDemoted} a standby that release 0.3 did not record. If no other " +
-            "standby has taken its place, make it writable again, which loses nothing: run 'qublk standby " +
-            $"promote {volume} --force' in the source cluster, not here. Then repeat your command here"
-        : $"volume {volume} {WasDemoted} another standby, which may have taken its place and have newer " +
-            $"writes; see 'qublk volume explain {volume}' there";
-
-    /// <summary>Whether a round has failed with <see cref="DemotedFor"/>, so its source is there.</summary>
-    public static bool IsRefusalOfDemoted(string? problem) =>
-        problem?.Contains(WasDemoted, StringComparison.Ordinal) == true;
+        ? $"volume {volume} {ReleasedTexts.WasDemoted} a standby that release 0.3 did not record. If no " +
+            "other standby has taken its place, make it writable again, which loses nothing: run 'qublk " +
+            $"standby promote {volume} --force' in the source cluster, not here. Then repeat your command " +
+            "here"
+        : $"volume {volume} {ReleasedTexts.WasDemoted} another standby, which may have taken its place and " +
+            $"have newer writes; see 'qublk volume explain {volume}' there";
 
     public static string Following(string volume) =>
         $"volume {volume} is a standby of another cluster's volume; see 'qublk standby list'";

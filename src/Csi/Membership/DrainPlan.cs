@@ -128,10 +128,10 @@ internal sealed class DrainPlan(
 
     private MemberStep HandOver(Member member)
     {
-        string title = JobRecord.NodeDrainTitle + member.Name;
-        if (VolumesOn(member).Any(HasSpareNode) || Runs(title))
+        if (VolumesOn(member).Any(HasSpareNode) || IsDraining(member))
         {
-            return WithJob(member, title, MemberAction.Drain);
+            return WithJob(
+                member, DrainsOf(member), JobRecord.NodeDrainTitle + member.Name, MemberAction.Drain);
         }
 
         if (VolumesOn(member).FirstOrDefault() is { } stuck)
@@ -151,7 +151,7 @@ internal sealed class DrainPlan(
     // A replacement shuts the old files out for good, and they may only be on a disk that is not mounted.
     private string? ReplacementObstacle(Member member)
     {
-        if (Runs(JobRecord.NodeDrainTitle + member.Name))
+        if (IsDraining(member))
         {
             return "its replicas are being rebuilt on other nodes";
         }
@@ -175,8 +175,10 @@ internal sealed class DrainPlan(
             ? $"it had added disks; {advice}" : null;
     }
 
-    private bool Runs(string title) =>
-        cluster.Jobs.Any(job => job.Title == title && job.Stage == JobStage.Running);
+    private IEnumerable<JobView> DrainsOf(Member member) =>
+        cluster.DescribedJobs().Where(job => job.KnownKind() == JobKind.NodeDrain && job.Node == member.Name);
+
+    private bool IsDraining(Member member) => DrainsOf(member).Any(job => job.Stage == JobStage.Running);
 
     private bool IsFit(ReplicaView replica) =>
         replica.Decides && replica.IsSound() && !_away.Contains(replica.Node);
@@ -253,17 +255,21 @@ internal sealed class DrainPlan(
     private MemberStep MoveReplica(VolumeView volume, Member member)
     {
         uint replica = volume.Replicas.First(one => one.Node == member.Name).Id;
-        string title = $"replacement of replica {replica} of volume {volume.Name}";
-        return WithJob(member, title, MemberAction.MoveReplica) with { Replica = (volume.Name, replica) };
+        IEnumerable<JobView> jobs = cluster.DescribedJobs().Where(job =>
+            job.KnownKind() == JobKind.ReplicaReplacement && job.Replica == replica &&
+            job.Volumes?.Contains(volume.Name, StringComparer.Ordinal) == true);
+        string what = $"replacement of replica {replica} of volume {volume.Name}";
+        MemberStep step = WithJob(member, jobs, what, MemberAction.MoveReplica);
+        return step with { Replica = (volume.Name, replica) };
     }
 
-    private MemberStep WithJob(Member member, string title, MemberAction begin) =>
-        cluster.Jobs.Where(job => job.Title == title).MaxBy(job => job.BeganAt) switch
+    private MemberStep WithJob(Member member, IEnumerable<JobView> jobs, string what, MemberAction begin) =>
+        jobs.MaxBy(job => job.BeganAt) switch
         {
-            { Stage: JobStage.Running } job => new(member, $"the {title} runs; see 'qublk job {job.Id}'"),
+            { Stage: JobStage.Running } job => new(member, $"the {what} runs; see 'qublk job {job.Id}'"),
             { Stage: JobStage.Failed } job when now - (job.EndedAt ?? job.BeganAt) < s_jobRetry =>
-                new(member, $"the {title} has failed, and will be repeated: {job.Step}"),
-            _ => new(member, $"the {title} begins", begin),
+                new(member, $"the {what} has failed, and will be repeated: {job.Step}"),
+            _ => new(member, $"the {what} begins", begin),
         };
 
     private bool HasSpareNode(VolumeView volume) => members.Any(one =>

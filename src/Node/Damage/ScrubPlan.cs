@@ -28,7 +28,7 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
         }
 
         Decision? verifying = goal.Ask(
-            "snapshots", "verifying the snapshots", VerifyCopiesAsync, out var reports,
+            ActionKind.VerifySnapshots, "verifying the snapshots", VerifyCopiesAsync, out var reports,
             all => all.All(one => one.Report?.IsDone != false));
         if ((verifying ?? SnapshotPlans.NeedCopies(goal)) is { } busy)
         {
@@ -44,11 +44,11 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
                 $"see 'qublk snapshot list {_volume.Name}'", ExitCode.BadImage);
         }
 
-        if (!goal.HasDone("tell"))
+        if (!goal.HasDone(ActionKind.RecordScrub))
         {
-            return goal.Act("tell", "finishing", (operations, _) => LastSuccessStore.TellScrubAsync(
-                operations.Cluster.Node, _volume,
-                DateTimeOffset.FromUnixTimeMilliseconds(goal.Round.UnixMs)));
+            return goal.Act(ActionKind.RecordScrub, "finishing", (operations, _) =>
+                LastSuccessStore.TellScrubAsync(operations.Cluster.Node, _volume,
+                    DateTimeOffset.FromUnixTimeMilliseconds(goal.Round.UnixMs)));
         }
 
         return reports.Length == 0 ? compared : new End(
@@ -82,13 +82,14 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
     private Decision CheckImages(bool readsLoneReplica)
     {
         bool isLone = readsLoneReplica && _volume.WholeGroup.Replicas.Count == 1;
-        if (!goal.HasDone("images") && (goal.NeedWriter() ?? (isLone ? null : NeedComparison())) is { } busy)
+        if (!goal.HasDone(ActionKind.CheckImages) &&
+            (goal.NeedWriter() ?? (isLone ? null : NeedComparison())) is { } busy)
         {
             return busy;
         }
 
         if (goal.Ask<End>(
-            "images", isLone ? "reading the only replica" : "comparing the replicas",
+            ActionKind.CheckImages, isLone ? "reading the only replica" : "comparing the replicas",
             isLone ? ReadAllAsync : RecordAsync, out End result) is { } acting)
         {
             return acting;
@@ -112,10 +113,12 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
         // Its replicas get some time to return, so that all are compared.
         bool isResyncing = goal.IsResyncing();
         bool isLate =
-            goal.UnchangedMs("ready", (writer.Epoch, isResyncing)) > 2 * Goal.GoneMs && !isResyncing;
+            goal.UnchangedMs(GoalTimer.ReadyToScrub, (writer.Epoch, isResyncing)) > 2 * Goal.GoneMs &&
+            !isResyncing;
         return !isLate && writer.Places.Any(place => place.Stage != ReplicaStage.InSync)
             ? new Progress("waiting until its replicas are in sync")
-            : goal.Ask("begin", "comparing the replicas", BeginAsync, out bool _, _ => false);
+            : goal.Ask(
+                ActionKind.BeginComparison, "comparing the replicas", BeginAsync, out bool _, _ => false);
     }
 
     // The next round sees whether it has begun.

@@ -88,6 +88,8 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
     public JobView ViewOf(JobRecord job, IEnumerable<JobProgressReport> reports)
     {
         JobProgressReport? now = reports.FirstOrDefault(report => report.Job == job.Id);
+        (string? node, _, uint? replica) = ReleasedTexts.SubjectsOfJob(job.Title);
+        string[] volumes = VolumesOf(job, isAboutVolume: node is null && job.Kind != JobKind.Balance);
         lock (_lock)
         {
             JobView? before = _shown.GetValueOrDefault(job.Id);
@@ -95,6 +97,13 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
             {
                 Id = job.Id,
                 Title = job.Title,
+                Kind = ValueWords.Of(job.Kind),
+
+                // Records compare lists by reference, and the version must stay while nothing changes.
+                Volumes = before?.Volumes?.SequenceEqual(volumes, StringComparer.Ordinal) == true
+                    ? before.Volumes : volumes,
+                Node = node,
+                Replica = replica,
                 Stage = job switch
                 {
                     { IsRunning: true } => JobStage.Running,
@@ -113,6 +122,14 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
             };
             return _shown[job.Id] = view == before ? view : view with { Version = view.Version + 1 };
         }
+    }
+
+    private string[] VolumesOf(JobRecord job, bool isAboutVolume)
+    {
+        HashSet<string> ids = [.. job.Steps.Select(step => step.Volume)];
+        IEnumerable<string> names = ids.Count == 0 ? []
+            : cluster.Metadata.State.Volumes.Where(one => ids.Contains(one.Id)).Select(one => one.Name);
+        return [.. (isAboutVolume ? names.Prepend(job.Subject) : names).Distinct(StringComparer.Ordinal)];
     }
 
     private static double? ProgressOf(JobRecord job, JobProgressReport? now)

@@ -5,6 +5,7 @@ using System.Text.Json;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Sessions;
 
@@ -78,10 +79,9 @@ internal sealed class JoinClient(JoinToken token)
             PeerJson.Default.PeerJoinResponse, cancellationToken);
     }
 
-    // An older program demands a certificate on every route that it does not know.
     private static CommandException RefusalOf(
         PeerJoinRequest request, string address, CommandException told) =>
-        request.IsWitness && told.Message.EndsWith("it shows no certificate", StringComparison.Ordinal)
+        request.IsWitness && ReleasedTexts.IsDemandForCertificate(told.Message)
             ? new CommandException(ExitCode.Busy,
                 $"the node is not admitted: the node at {address} runs an older program, which does not " +
                 "support a witness",

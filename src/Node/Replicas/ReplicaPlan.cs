@@ -24,6 +24,8 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
     private readonly VolumeRecord _volume = goal.Volume;
     private readonly ReplicaRecord? _fresh = due.Step.FreshIn(goal.Volume);
 
+    private bool IsCommanded => due.Job.Kind is JobKind.ReplicaChange or JobKind.ReplicaReplacement;
+
     private GroupRecord Group => _volume.WholeGroup;
 
     public Decision Next()
@@ -52,7 +54,7 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
             return new End($"replica {_fresh.Id} was added, and job {later.Job.Id} has replaced it since");
         }
 
-        if (goal.HasDone(CopyGate.GoingBack))
+        if (goal.HasDone(ActionKind.ReturnToOldGroup))
         {
             return new End($"a replica that was to stay has failed; {goal.SeeExplain}", ExitCode.Busy);
         }
@@ -112,7 +114,7 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
             return new End(damage, ExitCode.Busy);
         }
 
-        if (_step.Leaving is not null && !(_step.Node is not null && due.Job.Kind == JobKind.Command) &&
+        if (_step.Leaving is not null && !(_step.Node is not null && IsCommanded) &&
             goal.Steps.FirstOrDefault(other => other.Step.Leaving == _step.Leaving &&
                 other.Step.FreshIn(_volume) is not null) is { } rival)
         {
@@ -142,8 +144,9 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
         bool needsAdmission =
             (_step.Leaving is null || goal.IsOpen(_step.Leaving)) &&
                 goal.Observed.ReportOf(target.Node) is not null;
+        var add = new ActionKey(ActionKind.AddReplica, target);
         return OrElsewhere(
-            target, goal.Act($"add {target}", "placing the new replica", async (operations, ended) =>
+            target, goal.Act(add, "placing the new replica", async (operations, ended) =>
         {
             if (needsAdmission)
             {
@@ -164,7 +167,7 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
         }
 
         goal.Memory.Learner = fresh.Id;
-        string make = $"create {fresh.Id}";
+        var make = new ActionKey(ActionKind.CreateFiles, fresh.Id);
         if (!goal.HasDone(make))
         {
             PeerReplicaRequest request = ClusterAccess.PeerRequestOf(_volume, fresh, isFirst: false);
@@ -177,7 +180,7 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
         // The old replica keeps its vote until the new one is in sync, unless it was lost from the beginning.
         // An excluded replica holds nothing up, so its successor need not hurry.
         bool mayVoteEarly = goal.HasHeld(
-            "gone",
+            GoalTimer.LeavingReplicaGone,
             _step is { IsLeavingLost: true, Leaving: { } lost } && !_volume.IsExcluded(lost.Id) &&
                 IsAway(lost) &&
                 goal.IsOpen(fresh) && ViewOf(fresh).Stage == ReplicaStage.Resyncing,
@@ -200,7 +203,8 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
             VolumePolicies kept =
                 _volume.Policies with { Goal = new(whole.Replicas.Count, whole.WriteQuorum) };
             return goal.Execute(
-                "number", "storing its number", new SetPolicies(_volume.Name, _volume.Version, kept));
+                ActionKind.StoreReplicaCount, "storing its number",
+                new SetPolicies(_volume.Name, _volume.Version, kept));
         }
 
         uint[] voters = [.. _volume.Replicas
@@ -251,12 +255,13 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
         if (_volume.Replicas.Any(one => one.Id == leaving.Id))
         {
             return TakingSlot(goal.Execute(
-                "drop", $"removing replica {leaving.Id}",
+                ActionKind.DropReplica, $"removing replica {leaving.Id}",
                 new DropReplica(_volume.Name, _volume.Version, leaving.Id)));
         }
 
         bool isLacking = successor is not null && !IsWhole(successor);
-        if (isLacking && !goal.HasDone("files") && !goal.HasHeld("away", IsAway(successor!), Goal.GoneMs) &&
+        if (isLacking && !goal.HasDone(ActionKind.RemoveFiles) &&
+            !goal.HasHeld(GoalTimer.SuccessorAway, IsAway(successor!), Goal.GoneMs) &&
             (goal.NeedWriter() ?? Resync(successor!)) is not End and var copying)
         {
             return copying;
@@ -289,7 +294,7 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
         return _step.Kind == JobStepKind.RemoveReplica ? new End($"replica {leaving.Id} was removed{remark}")
             : new End(
                 $"replica {leaving.Id} has left the volume meanwhile{remark}",
-                due.Job is { Kind: JobKind.Command } ? ExitCode.Busy : ExitCode.Success);
+                IsCommanded ? ExitCode.Busy : ExitCode.Success);
     }
 
     private Decision? NeedSnapshots() => _step.DropsSnapshots ? null : SnapshotPlans.NeedCopies(goal);

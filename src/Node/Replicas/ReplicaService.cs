@@ -80,7 +80,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         JobStep step = NewReplica(record, ReplicaIn(record, replica), request);
         await GuardSnapshotsAsync(record, replica, request, cancellationToken);
         return await BeginAsync(
-            record, $"replacement of replica {replica}", step, cancellationToken, request.AcceptDamage);
+            record, $"{JobRecord.ReplacementTitle}{replica}", step, cancellationToken, request.AcceptDamage);
     }
 
     public async Task<IReadOnlyList<ReplicaMoveView>> PlanBalanceAsync(CancellationToken cancellationToken)

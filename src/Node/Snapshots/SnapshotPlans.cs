@@ -54,7 +54,7 @@ internal static class SnapshotPlans
         }
 
         Decision decision = goal.NeedWriter() ?? goal.NeedQuorum() ?? goal.Ask(
-            "restore", $"writing what differs from snapshot {restore.Title}",
+            ActionKind.Restore, $"writing what differs from snapshot {restore.Title}",
             (cluster, ended) => ContinueAsync(cluster, volume, ended), out double part, _ => false)! with
         {
             Part = part,
@@ -64,7 +64,8 @@ internal static class SnapshotPlans
 
     /// <summary>The replicas have made the copies that they can make.</summary>
     public static Decision? NeedCopies(Goal goal) => goal.Volume.StoredSnapshots is null ? null : goal.Ask(
-        "copies", "copying snapshots", (cluster, ended) => cluster.PendingCopiesAsync(goal.Volume, ended),
+        ActionKind.CopySnapshots, "copying snapshots",
+        (cluster, ended) => cluster.PendingCopiesAsync(goal.Volume, ended),
         out int _, pending => pending == 0);
 
     private static async Task<double> ContinueAsync(

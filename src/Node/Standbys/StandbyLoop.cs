@@ -126,7 +126,7 @@ internal sealed partial class StandbyLoop(
     private async Task RecordAsync(
         StandbyRecord standby, ulong version, Exception failure, CancellationToken over)
     {
-        string problem = failure.Message;
+        string problem = ReleasedTexts.ProblemOfRound(failure);
         if (standby.IsSwitching && ExitCodes.Of(failure) == ExitCode.Busy)
         {
             // The next round shows whether more than the switch is refused.

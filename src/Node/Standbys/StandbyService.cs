@@ -47,7 +47,7 @@ internal sealed class StandbyService(
             StandbyRules.CalledOff => $"{StandbyRules.CalledOff}. {source}",
             { } refusal => refusal,
             _ when standby.Problem is null => $"the switch has failed or was called off. {source}",
-            _ when StandbyRules.IsRefusalOfDemoted(standby.Problem) => standby.Problem,
+            _ when ReleasedTexts.IsRefusalOfDemoted(standby.Problem) => standby.Problem,
             _ => $"{standby.Problem}. If the source is lost, take the newest point: " +
                 $"qublk standby promote {volume} --force",
         };

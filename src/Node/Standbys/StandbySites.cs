@@ -172,7 +172,7 @@ internal sealed class StandbySites(
                 {
                     throw new CommandException(ExitCode.Failure,
                         $"there is not enough space on node {node.Name} for a round beside the newest point",
-                        "free some there");
+                        "free some there") { Reason = Reasons.NoSpace };
                 }
 
                 _ = await _cluster.Node.Rpcs.AskAsync(

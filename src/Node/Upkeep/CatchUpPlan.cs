@@ -26,14 +26,15 @@ internal static class CatchUpPlan
 
         VolumeRecord volume = goal.Volume;
         DetachedLag lag = goal.Observed.LagOf(volume);
-        if (volume.Attachment is null && !goal.HasDone("attach") && !goal.Memory.HadWriter && lag.CanCatchUp)
+        if (volume.Attachment is null && !goal.HasDone(ActionKind.Attach) && !goal.Memory.HadWriter &&
+            lag.CanCatchUp)
         {
             return Reserve(goal, lag.Lagging) ?? goal.NeedWriter()!;
         }
 
         if (volume.Attachment is not { IsTemporary: true } attachment)
         {
-            return new End(goal.HasDone("attach")
+            return new End(goal.HasDone(ActionKind.Attach)
                 ? "the volume's next writer will finish the resync" : "nothing is left to do");
         }
 

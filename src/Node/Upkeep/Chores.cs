@@ -36,15 +36,6 @@ internal sealed class Chores(ControlOptions options)
     /// <summary>For each volume that may need work, by its ID.</summary>
     public Dictionary<string, GoalMemory> Memories { get; private set; } = new(StringComparer.Ordinal);
 
-    /// <summary>A note without a kind is no event.</summary>
-    public static ControlNote NoteOf(Decision decision, string volume) => decision switch
-    {
-        End => new ControlNote(EventKinds.ControlFailed, volume, decision.Text),
-        _ when decision.Text.StartsWith("the rebuild", StringComparison.Ordinal) =>
-            new ControlNote(EventKinds.RebuildWaits, volume, decision.Text),
-        _ => new(EventKinds.None, volume, decision.Text),
-    };
-
     public void Collect(UpkeepFacts facts, List<DueStep> steps)
     {
         Dictionary<T, long> Since<T>(IEnumerable<T> keys, Dictionary<T, long> before)
@@ -73,18 +64,20 @@ internal sealed class Chores(ControlOptions options)
         VolumeRecord volume = goal.Volume;
         goal.Memory.HadWriter =
             volume.Attachment is { IsTemporary: true } && (goal.Memory.HadWriter || steps.Length > 0);
-        long unchangedMs = goal.UnchangedMs("version", volume.Version);
+        long unchangedMs = goal.UnchangedMs(GoalTimer.VolumeVersion, volume.Version);
         if (volume.Standing != VolumeStanding.Ready)
         {
             return volume.Standing == VolumeStanding.Deleting && unchangedMs >= options.RetryMs
                 ? FinishDeletion(goal) : null;
         }
 
-        if (goal.HasHeld("misdated", _facts.Leads && HasMisdatedFailover(volume), MisdatedMs) &&
+        bool isMisdated = _facts.Leads && HasMisdatedFailover(volume);
+        if (goal.HasHeld(GoalTimer.MisdatedFailover, isMisdated, MisdatedMs) &&
             !goal.Observed.Nodes.Any(node => node.Level < ClusterRules.PauseLevel))
         {
             var forget = new ChangeVolume(volume.Name, volume.Version) { ForgetsFailovers = true };
-            return goal.Execute("forget", "forgetting a failover that is dated in the future", forget);
+            return goal.Execute(
+                ActionKind.ForgetFailovers, "forgetting a failover that is dated in the future", forget);
         }
 
         // Release 0.1 keeps its jobs to itself, so beside it a learner or a writer may have an unknown owner.
@@ -107,7 +100,8 @@ internal sealed class Chores(ControlOptions options)
     private Decision? NextJob(Goal goal, bool knowsAllWork, long unchangedMs)
     {
         VolumeRecord volume = goal.Volume;
-        long unfinishedMs = goal.UnchangedMs("change", (volume.Configuration.Number, volume.Restore?.Id));
+        long unfinishedMs =
+            goal.UnchangedMs(GoalTimer.UnfinishedChange, (volume.Configuration.Number, volume.Restore?.Id));
         if (volume is { Restore.Problem: null, IsPaused: false } && unfinishedMs >= Leftovers.AbandonedMs &&
             !_facts.Jobs.Any(
                 job => job.Steps.Any(step => step.Volume == volume.Id && step.Kind == JobStepKind.Restore)))
@@ -119,9 +113,12 @@ internal sealed class Chores(ControlOptions options)
         bool mayWork = obstacle is null;
         ReplicaRecord? lost = mayWork || goal.Steps.Any(one => one.Step.IsLeavingLost) ? null
             : volume.Replicas.FirstOrDefault(one => volume.IsWanted(one.Id) && IsLost(goal, one));
-        if (goal.HasHeld("hindered", lost is not null, Goal.GoneMs))
+        if (goal.HasHeld(GoalTimer.HinderedRebuild, lost is not null, Goal.GoneMs))
         {
-            return new Wait($"the rebuild of replica {lost!.Id} waits, because {obstacle}", LimitMs: null);
+            return new Wait($"the rebuild of replica {lost!.Id} waits, because {obstacle}", LimitMs: null)
+            {
+                Event = EventKinds.RebuildWaits,
+            };
         }
 
         if (volume.IsChanging)
@@ -145,7 +142,7 @@ internal sealed class Chores(ControlOptions options)
 
         string[] holders =
             volume.Attachment is { IsTemporary: true } ? [.. goal.Observed.HoldersOf(volume)] : [];
-        if (goal.HasHeld("held", holders.Length > 0, Goal.GoneMs))
+        if (goal.HasHeld(GoalTimer.HeldAttachment, holders.Length > 0, Goal.GoneMs))
         {
             waiting ??= new Wait($"it is attached for {Phrase.And(holders)}", LimitMs: null);
         }
@@ -222,7 +219,7 @@ internal sealed class Chores(ControlOptions options)
 
     private static Decision? FinishDeletion(Goal goal) => goal.Volume.Replicas.All(
         replica => goal.Observed.ReportOf(replica.Node) is not null || goal.State.Node(replica.Node) is null)
-        ? goal.Act("delete", "finishing a deletion",
+        ? goal.Act(ActionKind.DeleteVolume, "finishing a deletion",
             (operations, _) => operations.Volumes.DeleteVolumeAsync(goal.Volume, default))
         : null;
 
@@ -262,7 +259,7 @@ internal sealed class Chores(ControlOptions options)
         // But the rounds of a standby change it all the time, and their writers end too soon.
         ReplicaRecord[] late = volume.Attachment is { IsTemporary: false } ? []
             : [.. observed.LagOf(volume).Lagging.Where(one => CatchUpPlan.IsLate(goal, one))];
-        bool isOverdue = goal.HasHeld("late", late.Length > 0, 2 * Goal.GoneMs);
+        bool isOverdue = goal.HasHeld(GoalTimer.LateReplica, late.Length > 0, 2 * Goal.GoneMs);
         if (isFree && (isOverdue || (lag is { CanCatchUp: true } && unchangedMs >= Goal.GoneMs)))
         {
             JobRecord job = JobRecord.CatchUp(volume);
@@ -290,7 +287,10 @@ internal sealed class Chores(ControlOptions options)
         }
 
         return obstacle is null ? Begin(goal, job)
-            : new Wait($"the {next.What} waits, because {obstacle.Text}", null);
+            : new Wait($"the {next.What} waits, because {obstacle.Text}", null)
+            {
+                Event = next.Step.IsLeavingLost ? EventKinds.RebuildWaits : EventKinds.None,
+            };
     }
 
     private Decision Scrub(Goal goal)
@@ -309,7 +309,7 @@ internal sealed class Chores(ControlOptions options)
     }
 
     private Decision Begin(Goal goal, JobRecord job) => _backoff.PauseOf(job, _facts.NowMs) ?? goal.Act(
-        job.Title, $"beginning the {job.Title}",
+        new(ActionKind.BeginJob, job.Title), $"beginning the {job.Title}",
         (operations, ended) => BeginAsync(operations, job, goal.Volume, ended));
 
     private static async Task BeginAsync(

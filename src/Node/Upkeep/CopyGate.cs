@@ -13,8 +13,6 @@ namespace Ublk.Node.Upkeep;
 /// </summary>
 internal static class CopyGate
 {
-    public const string GoingBack = "back", DroppingLearner = "drop";
-
     /// <summary>Begins to change the voters of a volume whose configuration is settled.</summary>
     public static Decision ChangeGroup(Goal goal, GroupRecord wanted, JobStep step)
     {
@@ -35,7 +33,8 @@ internal static class CopyGate
             return new Wait(shortage, Goal.ShortLimitMs);
         }
 
-        return KeepsCopies(goal, wanted) ?? goal.Execute("group", "adding the new quorum group", command);
+        return KeepsCopies(goal, wanted) ??
+            goal.Execute(ActionKind.ChangeGroup, "adding the new quorum group", command);
     }
 
     /// <summary>The volume's newest configuration is in force, and is not joint.</summary>
@@ -54,7 +53,7 @@ internal static class CopyGate
 
         if (now.Next is not { } next || !goal.Observed.IsSettled(volume))
         {
-            return !goal.HasHeld($"configuration {now.Number}", true, Goal.GoneMs) || goal.IsResyncing()
+            return goal.UnchangedMs(GoalTimer.Configuration, now.Number) < Goal.GoneMs || goal.IsResyncing()
                 ? new Progress("bringing the new configuration into force")
                 : new Wait(
                     "the change of its replicas does not come into force, and cancelling will not undo it; " +
@@ -64,12 +63,13 @@ internal static class CopyGate
 
         // Both groups have every write now, so the old one stays if the new one has lost a replica since.
         Decision? objection = volume.Wanted is null ? KeepsCopies(goal, next) : null;
-        bool goesBack = goal.HasHeld("objection", objection is Wait, 2 * Goal.GoneMs);
+        bool goesBack = goal.HasHeld(GoalTimer.Objection, objection is Wait, 2 * Goal.GoneMs);
         var command = new Configure(
             volume.Name, volume.Version,
             now with { Number = now.Number + 1, Group = goesBack ? now.Group : next, Next = null });
-        return goesBack ? goal.Execute(GoingBack, "returning to the old quorum group", command)
-            : objection ?? goal.Execute("group", "removing the old quorum group", command);
+        return goesBack
+            ? goal.Execute(ActionKind.ReturnToOldGroup, "returning to the old quorum group", command)
+            : objection ?? goal.Execute(ActionKind.ChangeGroup, "removing the old quorum group", command);
     }
 
     public static string? DamageObstacle(Goal goal, JobStep step) =>
@@ -80,7 +80,7 @@ internal static class CopyGate
     {
         var drop = new DropReplica(goal.Volume.Name, goal.Volume.Version, learner.Id);
         return goal.Attempt(
-            new Act(DroppingLearner, $"removing replica {learner.Id}", async (operations, end) =>
+            new Act(ActionKind.DropReplica, $"removing replica {learner.Id}", async (operations, end) =>
             await operations.Cluster.TryExecuteAsync(drop, goal.Volume, end)
                 ? await RemoveFilesAsync(operations.Cluster, goal, learner, RemovalCause.Leftover, false)
                 : ""));
@@ -97,7 +97,7 @@ internal static class CopyGate
             : successor is not null && goal.Observed.ViewOf(goal.Volume, successor).IsSound();
         RemovalCause cause = isReplaced ? RemovalCause.Retired : RemovalCause.Leftover;
         return goal.Ask(
-            "files", $"removing the files of replica {step.Leaving!.Id}",
+            ActionKind.RemoveFiles, $"removing the files of replica {step.Leaving!.Id}",
             (cluster, _) => RemoveFilesAsync(cluster, goal, step.Leaving, cause, step.DropsSnapshots),
             out remark);
     }

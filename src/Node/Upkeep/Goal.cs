@@ -46,14 +46,14 @@ internal sealed record Goal(
 
     public string SeeExplain => $"see 'qublk volume explain {Volume.Name}'";
 
-    public long UnchangedMs(string name, object? value) => Memory.UnchangedMs(name, value, Round.NowMs);
+    public long UnchangedMs(GoalTimer timer, object? value) => Memory.UnchangedMs(timer, value, Round.NowMs);
 
-    public bool HasHeld(string name, bool condition, long forMs) =>
-        UnchangedMs(name, condition) >= forMs && condition;
+    public bool HasHeld(GoalTimer timer, bool condition, long forMs) =>
+        UnchangedMs(timer, condition) >= forMs && condition;
 
     /// <summary>Repeats an action for a while if a node does not answer, and then ends the goal.</summary>
-    public Decision Act(string name, string text, Func<ClusterOperations, CancellationToken, Task> run) =>
-        Attempt(new Act(name, text, async (operations, ended) =>
+    public Decision Act(ActionKey key, string text, Func<ClusterOperations, CancellationToken, Task> run) =>
+        Attempt(new Act(key, text, async (operations, ended) =>
         {
             await run(operations, ended);
             return true;
@@ -61,11 +61,11 @@ internal sealed record Goal(
 
     /// <summary>Repeats a request until its answer is final, and remembers that answer.</summary>
     public Decision? Ask<T>(
-        string name, string text, Func<ClusterAccess, CancellationToken, Task<T>> ask, out T answer,
+        ActionKey key, string text, Func<ClusterAccess, CancellationToken, Task<T>> ask, out T answer,
         Func<T, bool>? isFinal = null)
     {
         answer = default!;
-        if (Memory.Results.GetValueOrDefault(name) is { Failure: null } last)
+        if (Memory.Results.GetValueOrDefault(key) is { Failure: null } last)
         {
             answer = (T)last.Value!;
             if (isFinal?.Invoke(answer) != false)
@@ -79,14 +79,14 @@ internal sealed record Goal(
             }
         }
 
-        return Attempt(new Act(name, text, async (operations, end) => await ask(operations.Cluster, end)));
+        return Attempt(new Act(key, text, async (operations, end) => await ask(operations.Cluster, end)));
     }
 
-    public bool HasDone(string name) =>
-        Memory.Results.GetValueOrDefault(name) is { Failure: null, Value: not false };
+    public bool HasDone(ActionKey key) =>
+        Memory.Results.GetValueOrDefault(key) is { Failure: null, Value: not false };
 
-    public Decision Execute(string name, string text, ClusterCommand command) => Attempt(new Act(
-        name, text,
+    public Decision Execute(ActionKey key, string text, ClusterCommand command) => Attempt(new Act(
+        key, text,
         async (operations, end) => await operations.Cluster.TryExecuteAsync(command, Volume, end)));
 
     /// <summary>The node that has the volume, or the least busy one that could get it.</summary>
@@ -96,12 +96,12 @@ internal sealed record Goal(
     /// <summary>Like Act, but after the failure of one host, another gets its attempt at once.</summary>
     /// <param name="run">Returns the failure if it is due to the host.</param>
     public Decision ActOn(
-        NodeRecord host, string name, string text,
+        NodeRecord host, ActionKey key, string text,
         Func<ClusterOperations, CancellationToken, Task<CommandException?>> run)
     {
-        var action = new Act(name, text, async (operations, ended) =>
+        var action = new Act(key, text, async (operations, ended) =>
             await run(operations, ended) is { } failure ? new HostFailure(host.Id, failure) : true);
-        bool isNext = Memory.Results.GetValueOrDefault(name) is { IsDueToHost: true } &&
+        bool isNext = Memory.Results.GetValueOrDefault(key) is { IsDueToHost: true } &&
             !Memory.FailedHosts.Contains(host.Id) && Memory.FailedHosts.Count < HostChoice.MostHosts;
         return isNext ? action : Attempt(action);
     }
@@ -128,7 +128,8 @@ internal sealed record Goal(
     public Decision? NeedWriter()
     {
         // A volume that an operator moves is detached for a moment.
-        bool isLeftAlone = HasHeld("detached", Volume.Attachment is null, GoneMs) || !Memory.HadWriter;
+        bool isLeftAlone =
+            HasHeld(GoalTimer.Detached, Volume.Attachment is null, GoneMs) || !Memory.HadWriter;
         if (Volume.Attachment is null && isLeftAlone)
         {
             return NeedQuorum() ?? Attach();
@@ -180,7 +181,7 @@ internal sealed record Goal(
         bool isCutOff = lacksQuorum && Volume.Attachment is { IsTemporary: true } &&
             Volume is { Filling: null } or { Restore: not null } && Observed.LagOf(Volume).MayAttach;
         uint host = isCutOff ? Volume.Attachment!.Node : 0;
-        if (UnchangedMs("cut off", host) < ShortLimitMs || !isCutOff || !State.Nodes.Any(node =>
+        if (UnchangedMs(GoalTimer.CutOffHost, host) < ShortLimitMs || !isCutOff || !State.Nodes.Any(node =>
             node.TakesData && node.Id != host && Observed.ReportOf(node.Id) is not null &&
             !Memory.FailedHosts.Contains(node.Id)))
         {
@@ -189,7 +190,8 @@ internal sealed record Goal(
 
         Memory.NoteFailedHost(host);
         return Act(
-            "leave", $"leaving node {State.Node(host)?.Name}, which does not reach enough replicas",
+            ActionKind.LeaveHost,
+            $"leaving node {State.Node(host)?.Name}, which does not reach enough replicas",
             (operations, ended) => operations.Cluster.ReleaseAsync(Volume.Name, isOwn: true, ended));
     }
 
@@ -220,7 +222,7 @@ internal sealed record Goal(
         {
             NodeRecord host = Host();
             return ActOn(
-                host, "attach", $"attaching it to node {host.Name} for this work",
+                host, ActionKind.Attach, $"attaching it to node {host.Name} for this work",
                 (operations, ended) => AttachAsync(operations.Cluster, host, ended));
         }
         catch (CommandException noHost)
@@ -231,7 +233,7 @@ internal sealed record Goal(
 
     public Decision Attempt(Act action)
     {
-        if (Memory.Results.GetValueOrDefault(action.Name) is not { Failure: { } failure } last ||
+        if (Memory.Results.GetValueOrDefault(action.Key) is not { Failure: { } failure } last ||
             Round.NowMs - last.AtMs > GoneMs)
         {
             return action;

@@ -21,12 +21,12 @@ internal sealed class GoalMemory
     // A restore tries for ever. Older failures are forgotten, which gives their hosts another chance.
     private const int KeptHostFailures = 16;
 
-    private readonly Dictionary<string, (object? Value, long SinceMs)> _watched = new(StringComparer.Ordinal);
+    private readonly Dictionary<GoalTimer, (object? Value, long SinceMs)> _watched = [];
     private readonly Dictionary<uint, long> _missing = [];
     private long _advances;
 
-    /// <summary>The last result of each action, by its name.</summary>
-    public Dictionary<string, ActionResult> Results { get; } = new(StringComparer.Ordinal);
+    /// <summary>The last result of each action.</summary>
+    public Dictionary<ActionKey, ActionResult> Results { get; } = [];
 
     /// <summary>The disks on which a new replica has failed.</summary>
     public List<(uint Node, string Disk, Decision.End Failure)> Avoided { get; } = [];
@@ -55,12 +55,12 @@ internal sealed class GoalMemory
     /// <summary>The number of the learner that a job has worked on, and not given up.</summary>
     public uint? Learner { get; set; }
 
-    /// <summary>For how long the value under a name has been the same.</summary>
-    public long UnchangedMs(string name, object? value, long nowMs)
+    /// <summary>For how long a timer's value has been the same.</summary>
+    public long UnchangedMs(GoalTimer timer, object? value, long nowMs)
     {
-        if (!_watched.TryGetValue(name, out var last) || !Equals(last.Value, value))
+        if (!_watched.TryGetValue(timer, out var last) || !Equals(last.Value, value))
         {
-            _watched[name] = last = (value, nowMs);
+            _watched[timer] = last = (value, nowMs);
         }
 
         return nowMs - last.SinceMs;
@@ -84,5 +84,6 @@ internal sealed class GoalMemory
         _missing[replica] = missing;
     }
 
-    public long StalledMs(object subject, long nowMs) => UnchangedMs("progress", (subject, _advances), nowMs);
+    public long StalledMs(object subject, long nowMs) =>
+        UnchangedMs(GoalTimer.Progress, (subject, _advances), nowMs);
 }

@@ -19,7 +19,7 @@ internal sealed class JobBackoff(long patienceMs)
         {
             // Only the next comparison shows whether a catch-up has helped.
             _ = _byTitle.Remove(job.Title, out var before);
-            if (job.ExitCode != 0 || job.Kind == JobKind.CatchUp)
+            if (job.ExitCode != 0 || job.Kind is JobKind.CatchUp or JobKind.UnfinishedChange)
             {
                 _byTitle[job.Title] = (job, before.Count + 1, nowMs);
             }

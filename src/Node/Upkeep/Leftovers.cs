@@ -21,8 +21,9 @@ internal sealed class Leftovers(Goal goal, bool knowsAllWork)
     /// <param name="isNeeded">Whether a step without an outcome names a replica.</param>
     public Decision? DropLearner(Func<ReplicaRecord, bool> isNeeded, Func<ReplicaRecord, bool> isLost)
     {
-        bool isOwnerless = knowsAllWork || (goal.HasHeld("idle", !goal.IsResyncing(), UnknownJobMs) &&
-            goal.UnchangedMs("version", _volume.Version) >= UnknownJobMs);
+        bool isOwnerless = knowsAllWork ||
+            (goal.HasHeld(GoalTimer.NoResync, !goal.IsResyncing(), UnknownJobMs) &&
+            goal.UnchangedMs(GoalTimer.VolumeVersion, _volume.Version) >= UnknownJobMs);
         foreach (ReplicaRecord learner in _volume.Replicas.Where(one => !_volume.IsWanted(one.Id)))
         {
             if (isNeeded(learner))
@@ -47,7 +48,7 @@ internal sealed class Leftovers(Goal goal, bool knowsAllWork)
     {
         bool isDead = goal.Writer is null or { Stage: PrimaryStage.Ended };
         bool isHeld = goal.Steps.Count > 0 || goal.Observed.HoldersOf(_volume).Any();
-        long forMs = goal.UnchangedMs("writer", (_volume.Attachment?.Epoch, isDead, isHeld));
+        long forMs = goal.UnchangedMs(GoalTimer.TemporaryWriter, (_volume.Attachment?.Epoch, isDead, isHeld));
         if (_volume.Attachment is not { IsTemporary: true } attachment ||
             !(knowsAllWork || goal.Memory.HadWriter))
         {
@@ -62,13 +63,13 @@ internal sealed class Leftovers(Goal goal, bool knowsAllWork)
             long limitMs =
                 _volume is { Filling: not null, Restore: null } ? goal.Round.Options.PatienceMs : Goal.GoneMs;
             var detach = new DetachVolume(_volume.Name, attachment.Epoch);
-            return isUnused || forMs >= limitMs ? goal.Execute("detach", Detaching, detach) : null;
+            return isUnused || forMs >= limitMs ? goal.Execute(ActionKind.Detach, Detaching, detach) : null;
         }
 
         // A writer that has restored the volume confirms no cut, so the other holders need a new one.
         bool isSpent = _volume.Unavailability is null && goal.Writer!.FilledBytes > 0 &&
             goal.Steps.All(one => one.Step.Kind != JobStepKind.Restore);
-        return !isUnused && !isSpent ? null : goal.Act("detach", Detaching, (operations, ended) =>
+        return !isUnused && !isSpent ? null : goal.Act(ActionKind.Detach, Detaching, (operations, ended) =>
             operations.Cluster.ReleaseAsync(_volume.Name, isOwn: true, ended));
     }
 }

@@ -21,8 +21,9 @@ internal static class NodePlans
         }
 
         // An attempt, also of an earlier leader, may have ended between the detach and the attach.
-        bool mayBeHalfDone = from is { IsTemporary: false, Nvme: null } && !goal.HasDone("move") &&
-            (!goal.Memory.IsFirstRun || goal.Memory.Results.ContainsKey("move"));
+        bool mayBeHalfDone = from is { IsTemporary: false, Nvme: null } &&
+            !goal.HasDone(ActionKind.MoveVolume) &&
+            (!goal.Memory.IsFirstRun || goal.Memory.Results.ContainsKey(ActionKind.MoveVolume));
         if (volume.Attachment?.Node != from.Node && !mayBeHalfDone)
         {
             return new End("the volume was detached meanwhile");
@@ -36,7 +37,7 @@ internal static class NodePlans
         // Its holders attach it again elsewhere.
         if (volume.Attachment is { IsTemporary: true } temporary && !mayBeHalfDone)
         {
-            return goal.Act("detach", "ending its temporary attachment", (operations, ended) =>
+            return goal.Act(ActionKind.Detach, "ending its temporary attachment", (operations, ended) =>
                 operations.Cluster.DetachAsync(volume.Name, temporary, isForced: true, ended));
         }
 
@@ -47,7 +48,7 @@ internal static class NodePlans
             volume, leaving, node => goal.State.Volumes.Count(one => one.Attachment?.Node == node),
             goal.Memory.FailedHosts);
         return NeedDisk(goal, to) ?? goal.ActOn(
-            to, "move", "moving it to another node",
+            to, ActionKind.MoveVolume, "moving it to another node",
             (operations, _) => MoveAsync(operations.Cluster, goal, from, to));
     }
 
@@ -92,7 +93,7 @@ internal static class NodePlans
 
         // A volume that has just moved needs a moment until its replicas are in sync.
         string why = $"without node {node.Name}, {string.Join("; ", stops.Select(one => one.Obstacle.Text))}";
-        return due.Memory.UnchangedMs("unsafe", true, round.NowMs) < Goal.ShortLimitMs
+        return due.Memory.UnchangedMs(GoalTimer.UnsafeStop, true, round.NowMs) < Goal.ShortLimitMs
             ? new Progress($"waiting, because {why}")
             : new End(
                 $"do not stop the node: {why}. Repeat the command when that is mended, or end the " +
@@ -112,7 +113,7 @@ internal static class NodePlans
             return new End(problem, ExitCode.Busy);
         }
 
-        return new Act("remove", $"removing node {node.Name}", async (operations, ended) =>
+        return new Act(ActionKind.RemoveNode, $"removing node {node.Name}", async (operations, ended) =>
         {
             _ = await operations.Cluster.ExecuteAsync(command, ended);
             foreach ((string volume, string snapshot) in

@@ -61,9 +61,9 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
             result = ofHost.Failure;
         }
 
-        ActionResult? last = action.Memory.Results.GetValueOrDefault(action.Act.Name);
+        ActionResult? last = action.Memory.Results.GetValueOrDefault(action.Act.Key);
         bool isRetry = last is { Failure: not null } && action.AtMs - last.AtMs <= Goal.GoneMs;
-        action.Memory.Results[action.Act.Name] =
+        action.Memory.Results[action.Act.Key] =
             new(result, result as CommandException, nowMs, isRetry ? last!.FailingSinceMs : action.AtMs)
             {
                 IsDueToHost = ofHost is not null,
@@ -171,7 +171,8 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
 
         if (chores.Last is Wait or End)
         {
-            plan.Notes.Add(Chores.NoteOf(chores.Last, volume.Name));
+            EventKind kind = chores.Last is Wait wait ? wait.Event : EventKinds.ControlFailed;
+            plan.Notes.Add(new ControlNote(kind, volume.Name, chores.Last.Text));
         }
 
         plan.Notes.AddRange(steps.Where(one => one.Memory is { Outcome: null, Last: not null }).Select(
@@ -214,7 +215,7 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
     // Ends a wait at its limit. Until then, it says how the operator can end it.
     private static Decision Limited(Goal goal, JobRecord job, Decision decision)
     {
-        long waitedMs = goal.UnchangedMs("wait", (decision is Wait, (decision as Wait)?.LimitMs));
+        long waitedMs = goal.UnchangedMs(GoalTimer.Wait, (decision is Wait, (decision as Wait)?.LimitMs));
         if (decision is not Wait wait)
         {
             return decision;
@@ -262,7 +263,7 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
         // Whoever waits for the job should find its learner and its temporary attachment gone.
         Decision? last = null;
         if (memory is { Outcome: { } outcome, IsActing: false } && (chores is not { IsActing: true } ||
-            memory.UnchangedMs("ended", true, round.NowMs) > Goal.ShortLimitMs))
+            memory.UnchangedMs(GoalTimer.Ended, true, round.NowMs) > Goal.ShortLimitMs))
         {
             last = !outcome.IsReached ? outcome : NodePlans.LateArrival(state, job) ??
                 Guarded(() => NodePlans.ConfirmStop(round, first), plan) ?? outcome;
@@ -270,12 +271,12 @@ internal sealed class Planner(ControlOptions options, StepPlan planStep)
 
         if (last is End end)
         {
-            ActionResult? undo = chores?.Results.GetValueOrDefault(CopyGate.DroppingLearner);
+            ActionResult? undo = chores?.Results.GetValueOrDefault(ActionKind.DropReplica);
             string orphan = memory.Learner is not null && undo?.Value is string remark ? remark : "";
             string text = end.IsReached ? end.Text : About(first, end.Text + orphan);
             var command = new EndJobStep(job.Id, first.Index, text, (int)end.Code);
             Act record = new(
-                "end", "finishing",
+                ActionKind.EndJobStep, "finishing",
                 async (operations, over) => await operations.Jobs.EndAsync(command, over));
             Adopt(record, memory, job.Id, round, plan);
         }

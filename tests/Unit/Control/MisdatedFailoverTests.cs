@@ -22,7 +22,7 @@ public sealed class MisdatedFailoverTests
         (long NowMs, long UnixMs)[] rounds =
             [(0, Wrong), (29_999, Wrong), (30_000, Right), (31_000, Wrong), (60_999, Wrong)];
         Assert.All(rounds, round => Assert.Empty(Decide(round.NowMs, round.UnixMs)));
-        Assert.Equal("forget", Assert.Single(Decide(61_000, Wrong)).Act.Name);
+        Assert.Equal(ActionKind.ForgetFailovers, Assert.Single(Decide(61_000, Wrong)).Act.Key.Kind);
     }
 
     private static ClusterState WithFailover(ClusterWorld world) =>

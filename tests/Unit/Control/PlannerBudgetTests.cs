@@ -42,7 +42,7 @@ public sealed class PlannerBudgetTests
         }
 
         Plan plan = Decide(world, slots: 1);
-        Assert.EndsWith("of volume three", Assert.Single(plan.Actions).Act.Name, StringComparison.Ordinal);
+        Assert.EndsWith("of volume three", Assert.Single(plan.Actions).Act.Text, StringComparison.Ordinal);
         Assert.Contains("are being copied first", Assert.Single(plan.Notes).Text, StringComparison.Ordinal);
     }
 
@@ -58,7 +58,7 @@ public sealed class PlannerBudgetTests
 
         Add(world, "d", 1, 2, 3);
         Assert.EndsWith(
-            "of volume d", Assert.Single(Decide(world, slots: 1).Actions).Act.Name, StringComparison.Ordinal);
+            "of volume d", Assert.Single(Decide(world, slots: 1).Actions).Act.Text, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -82,7 +82,7 @@ public sealed class PlannerObstacleTests
             Planner.Complete(attach, new HostFailure(id, new(ExitCode.Failure, "it has failed")), _nowMs);
         }
 
-        Assert.Equal("end", JobActionOf(Decide()).Act.Name);
+        Assert.Equal(ActionKind.EndJobStep, JobActionOf(Decide()).Act.Key.Kind);
     }
 
     [Fact]
@@ -113,7 +113,7 @@ public sealed class PlannerObstacleTests
             "waiting, because without node a, the metadata would lose its majority: the link between nodes " +
             "b and c is broken", Assert.Single(Decide().Progress).Step);
         _broken.Clear();
-        Assert.Equal("end", JobActionOf(Decide()).Act.Name);
+        Assert.Equal(ActionKind.EndJobStep, JobActionOf(Decide()).Act.Key.Kind);
     }
 
     private static PlannedAction JobActionOf(Plan plan) =>
