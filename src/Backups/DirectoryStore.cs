@@ -377,14 +377,15 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
         catch (IOException failure)
         {
             int number = failure is SystemCallException call ? call.Number : failure.HResult;
-            throw new IOException(
-                number is Errno.ENOSPC or Errno.EDQUOT
-                    ? $"{FullDisk.Of(Address)}; free some space, or see 'qublk backup prune --help'"
-                    : $"cannot {verb} {PathOf(key)}: {failure.Message}",
-                failure);
+            throw number is Errno.ENOSPC or Errno.EDQUOT ? new StoreFullException(Address, failure)
+                : new IOException($"cannot {verb} {PathOf(key)}: {failure.Message}", failure);
         }
     }
 }
+
+/// <summary>The disk of a store has no space left.</summary>
+internal sealed class StoreFullException(string address, Exception cause) : IOException(
+    $"the disk of {address} is full; free some space, or see 'qublk backup prune --help'", cause);
 
 /// <summary>This user may not use a store.</summary>
 internal sealed class StoreRefusedException(string message, Exception cause)

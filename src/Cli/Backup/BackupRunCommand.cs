@@ -4,6 +4,7 @@ using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Node.Snapshots.Scheduling;
 
 namespace Ublk.Cli.Backup;
 
@@ -102,6 +103,12 @@ internal sealed class BackupRunCommand(CompletionNames names)
         {
             _ = await session.RecordAsync(
                 cluster, request.Volume, outcome with { Problem = failure.Message });
+            if (failure is StoreFullException && session.Value(_schedule) is not null)
+            {
+                _ = session.Output.Fail(ExitCode.Failure, failure.Message);
+                return ChildCommand.RepositoryFullCode;
+            }
+
             throw;
         }
 

@@ -286,7 +286,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
     }
 
     // What the child processes do.
-    private async Task<string?> RunAsync(string[] line, CancellationToken over)
+    private async Task<ChildFailure?> RunAsync(string[] line, CancellationToken over)
     {
         _lines.Add((_clock.Now, line));
         if (line[1] == _hanging)
@@ -300,6 +300,6 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
             _world.Done(new RecordBackup("v", Volume.Id, BackupWork.Backup, new(NowMs, line[2])));
         }
 
-        return line[1] == _failing ? "it\nbroke" : null;
+        return line[1] == _failing ? new("it\nbroke") : null;
     }
 }

@@ -13,7 +13,7 @@ namespace Ublk.Node.Snapshots.Scheduling;
 /// <param name="Tell">Publishes an event.</param>
 internal sealed record BackupSchedulerContext(
     string Socket, string Scratch, Func<long> SpareBytes,
-    Func<string[], CancellationToken, Task<string?>> RunAsync, Action<ControlNote> Tell);
+    Func<string[], CancellationToken, Task<ChildFailure?>> RunAsync, Action<ControlNote> Tell);
 
 /// <summary>
 /// Runs this node's backup schedules, one piece of work at a time, and records the results. The work is done
@@ -108,23 +108,22 @@ internal sealed class BackupScheduler(
     {
         string[] run = BackupLines.Run(volume, schedule, context.Socket);
         string[]? prune = BackupLines.Prune(volume, schedule);
-        string? problem = await context.RunAsync(run, over);
+        ChildFailure? failure = await context.RunAsync(run, over);
 
         // Retention counts only the backups that exist, so it takes none that the new one would have left.
-        if (prune is not null && problem is not null &&
-            problem.Contains(FullDisk.Of(schedule.Repository), StringComparison.Ordinal) &&
+        if (prune is not null && failure is { IsRepositoryFull: true } &&
             await context.RunAsync(prune, over) is null)
         {
-            problem = await context.RunAsync(run, over);
+            failure = await context.RunAsync(run, over);
         }
 
-        if (problem is not null || prune is null)
+        if (failure is not null || prune is null)
         {
-            return problem;
+            return failure?.Problem;
         }
 
         return await context.RunAsync(prune, over) is { } unpruned
-            ? $"the backup was made, but the old ones were not deleted: {unpruned}" : null;
+            ? $"the backup was made, but the old ones were not deleted: {unpruned.Problem}" : null;
     }
 
     private async Task<string?> TryRestoreAsync(
@@ -140,8 +139,8 @@ internal sealed class BackupScheduler(
 
         try
         {
-            return await context.RunAsync(
-                BackupLines.Trial(volume, schedule, named ?? context.Scratch), over);
+            string[] trial = BackupLines.Trial(volume, schedule, named ?? context.Scratch);
+            return (await context.RunAsync(trial, over))?.Problem;
         }
         finally
         {

@@ -7,12 +7,18 @@ using Ublk.Uring.Native;
 
 namespace Ublk.Node.Snapshots.Scheduling;
 
+/// <summary>How a <see cref="ChildCommand"/> has failed.</summary>
+internal sealed record ChildFailure(string Problem, bool IsRepositoryFull = false);
+
 /// <summary>
 /// A command of this program as a child of the daemon. The daemon holds the child's standard input open, and
 /// the child ends when that closes. So it ends also if the daemon is killed, with or without systemd.
 /// </summary>
 internal static class ChildCommand
 {
+    /// <summary>The exit code of a scheduled backup whose repository is full. Users never see it.</summary>
+    public const int RepositoryFullCode = 28;
+
     private const string Variable = "QUBLK_CHILD_OF_DAEMON";
     private const string Prefix = "qublk: ";
     private const int TerminatedCode = 128 + (int)ProcessSignal.Terminate;
@@ -27,8 +33,9 @@ internal static class ChildCommand
     /// <summary>Runs a command line to its end.</summary>
     /// <param name="arguments">Its words, without the program's name.</param>
     /// <param name="over">Ends the child, and then cancels the task.</param>
-    /// <returns>Why it failed; null if it succeeded.</returns>
-    public static async Task<string?> RunAsync(string[] arguments, TimeProvider time, CancellationToken over)
+    /// <returns>Null if it succeeded.</returns>
+    public static async Task<ChildFailure?> RunAsync(
+        string[] arguments, TimeProvider time, CancellationToken over)
     {
         over.ThrowIfCancellationRequested();
         using var child = new Process
@@ -41,7 +48,7 @@ internal static class ChildCommand
         }
         catch (Win32Exception failure)
         {
-            return $"{child.StartInfo.FileName} cannot be run: {ChildProcess.ReasonOf(failure)}";
+            return new($"{child.StartInfo.FileName} cannot be run: {ChildProcess.ReasonOf(failure)}");
         }
 
         using var gone = new CancellationTokenSource();
@@ -68,7 +75,8 @@ internal static class ChildCommand
             await Task.Delay(s_grace, time, over);
         }
 
-        return ProblemOf(child.ExitCode, await error);
+        return ProblemOf(child.ExitCode, await error) is { } problem
+            ? new(problem, IsRepositoryFull: child.ExitCode == RepositoryFullCode) : null;
     }
 
     /// <summary>Why a command failed, from its exit code and standard error; null for success.</summary>
