@@ -30,6 +30,10 @@ public sealed class JobTests
             Assert.Equal(add, await beta.BeginAsync("volume", "add-replica", "db", "--node", "delta"));
             await TestCluster.UntilVolumeAsync(
                 beta, "db", volume => TestCluster.HoldersOf(volume).Length == 3, "has a learner");
+            JsonElement shown = await leader.GetAsync($"jobs/{replace}");
+            Assert.Equal(
+                "replica-replacement idle 1",
+                $"{shown.Member("kind")} {shown.GetProperty("volumes")[0]} {shown.Member("replica")}");
             await leader.KillAsync();
             await delta.StartAsync();
             await leader.StartAsync();

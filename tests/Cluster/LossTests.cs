@@ -1,6 +1,8 @@
 using System.Text.Json;
 using System.Text.RegularExpressions;
+using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;
@@ -31,6 +33,7 @@ public sealed partial class LossTests
             }
 
             Assert.Contains("was last written at 20", await WalkAsync(cluster, "## Two hosts are gone"));
+            await gamma.UntilEventAsync(EventKinds.LossAccepted);
             load.Redirect(gamma.SocketOf("db"));
             load.Resume();
             await load.GoOnAsync(300);

@@ -2,6 +2,7 @@ using System.Net;
 using System.Text.Json;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Snapshots;
 using Ublk.Uring.Native;
 using Xunit;
 
@@ -81,6 +82,7 @@ public sealed class DrillGuardTests
         Outcome outcome = await running;
         Assert.True(outcome.Code == 10, outcome.Text);
         Assert.Contains("read the old value 0", outcome.Output);
+        await cluster.Alpha.UntilEventAsync(EventKinds.DrillFailed);
 
         // The evidence stays, and any node hands out the report.
         (await cluster.AskAsync("fence")).Refused(6, "qublk drill clean");

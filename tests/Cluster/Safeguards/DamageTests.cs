@@ -20,6 +20,7 @@ public sealed class DamageTests
         IReadOnlyList<string> images = await cluster.ImagesAsync("db");
         await ImageFile.RotAsync(images[0]);
         (await alpha.AskAsync("volume", "scrub", "db")).Refused(7, "could not repair 4 KiB");
+        await alpha.UntilEventAsync(EventKinds.ScrubNotRepaired);
         await alpha.DoAsync("volume", "detach", "db");
         await cluster.RestartAllAsync();
 
@@ -51,6 +52,7 @@ public sealed class DamageTests
         IReadOnlyList<string> images = await cluster.ImagesAsync("db");
         await ImageFile.RotAsync(images[0]);
         Assert.Contains("differ", (await alpha.DoAsync("snapshot", "create", "db", "--name", "good")).Error);
+        await alpha.UntilEventAsync(EventKinds.ReplicasDiffer);
         await alpha.DoAsync("volume", "detach", "db");
         Assert.Equal("degraded", await HealthAsync(cluster));
         AreSame(bytes, await alpha.BytesAsync("db"));

@@ -110,6 +110,10 @@ internal static class AdminRequests
         () => Task.FromResult(node.ReadLog().Contains(words, StringComparison.Ordinal)),
         () => $"{node.Name} does not log '{words}'");
 
+    /// <summary>Waits until a node's audit log has an event.</summary>
+    public static Task UntilEventAsync(this TestNode node, EventKind kind) =>
+        node.UntilPrintedAsync($"events --since 1h --node {node.Name} --json", $"\"kind\":\"{kind}\"");
+
     /// <summary>Repeats a command until it prints some words: a late report shows an earlier state.</summary>
     public static Task UntilPrintedAsync(this TestNode node, string command, string words)
     {
