@@ -1,5 +1,7 @@
 using System.Text.Json;
 using Ublk.Testing;
+using Ublk.Testing.Network;
+using Ublk.Tests.Cluster.Safeguards;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;
@@ -41,42 +43,39 @@ public sealed class AbsenceTests
         });
     }
 
-    // The new replica is almost empty when the next node is lost, but already counts for the quorum.
+    // The new replica is almost empty when the next node is lost, but already counts for the quorum. TCP
+    // sends at most 4 MiB in one round trip, so the delay of its link makes the copy last on any host.
     [Fact]
-    public async Task AReplacementCountsForTheQuorumWhileItResyncs()
+    public Task AReplacementCountsForTheQuorumWhileItResyncs() => Trials.ApartAsync(async cluster =>
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 4);
-        await cluster.GuardAsync(async () =>
-        {
-            await cluster.Alpha.DoAsync("volume", "create", "db", "--size", "3G");
-            string[] holders = TestCluster.HoldersOf((await cluster.Alpha.VolumeAsync("db"))!.Value);
-            TestNode host = NodeOf(holders[0]), dead = NodeOf(holders[1]), next = NodeOf(holders[2]);
-            await host.DoAsync("volume", "attach", "db", "--nbd");
-            await WriteLatency.FillAsync(host, "db", $"--offset={BehindTheLoad}");
-            await using BlockLoad load = await BlockLoad.StartAsync(host.SocketOf("db"), "db");
-            await dead.KillAsync();
-            await TestCluster.UntilVolumeAsync(
-                host, "db", volume => StagesOf(volume).Any(stage => stage != "in-sync"), "misses one");
-            uint id = (await host.VolumeAsync("db"))!.Value.GetProperty("replicas").EnumerateArray()
-                .First(replica => replica.GetProperty("node").GetString() == dead.Name)
-                .GetProperty("id").GetUInt32();
-            Task<Outcome> replacing = host.DoAsync("volume", "replace-replica", "db", $"{id}");
-            await TestCluster.UntilVolumeAsync(
-                host, "db",
-                volume => !TestCluster.HoldersOf(volume).Contains(dead.Name, StringComparer.Ordinal),
-                "has no replica on the dead node any more");
-            Assert.Contains(
-                "resyncing", StagesOf((await host.VolumeAsync("db"))!.Value), StringComparer.Ordinal);
-            await next.KillAsync();
-            await load.GoOnAsync(1000);
-            await next.StartAsync();
-            _ = await replacing;
-            _ = await load.FinishAsync();
-            await cluster.DetachAndCompareAsync(host, "db");
+        const int Delta = 3;
+        TestNode alpha = cluster.Alpha;
+        await alpha.DoAsync(
+            "volume", "create", "db", "--size", "2G", "--node", "alpha", "--node", "beta", "--node", "gamma");
+        await alpha.DoAsync("volume", "attach", "db", "--nbd");
+        await WriteLatency.FillAsync(alpha, "db", $"--offset={BehindTheLoad}");
+        await TestCluster.UntilInSyncAsync(alpha, "db");
+        await using BlockLoad load = await BlockLoad.StartAsync(alpha.SocketOf("db"), "db");
+        await cluster.Gamma.KillAsync();
+        await TestCluster.UntilVolumeAsync(
+            alpha, "db", volume => StagesOf(volume).Any(stage => stage != "in-sync"), "misses one");
+        cluster.Network.Spoil(Delta, LineFaults.None, new LineFaults(TimeSpan.FromMilliseconds(100), 0));
+        Task<Outcome> replacing = alpha.DoAsync("volume", "replace-replica", "db", "3", "--node", "delta");
+        await TestCluster.UntilVolumeAsync(
+            alpha, "db", volume => !TestCluster.HoldersOf(volume).Contains("gamma", StringComparer.Ordinal),
+            "has no replica on the dead node any more");
 
-            TestNode NodeOf(string name) => cluster.Nodes.First(node => node.Name == name);
-        });
-    }
+        await cluster.Beta.KillAsync();
+        await load.GoOnAsync(100);
+        await TestCluster.UntilVolumeAsync(
+            alpha, "db", volume => StagesOf(volume).Last() == "resyncing", "is still being copied to delta");
+
+        cluster.Network.Plug(Delta, isIn: true);
+        await cluster.Beta.StartAsync();
+        _ = await replacing;
+        _ = await load.FinishAsync();
+        await cluster.DetachAndCompareAsync(alpha, "db");
+    });
 
     private static IEnumerable<string?> StagesOf(JsonElement volume) => volume.GetProperty("replicas")
         .EnumerateArray().Select(replica => replica.GetProperty("stage").GetString());
