@@ -73,7 +73,8 @@ internal sealed record FailoverForecast(
         const long Period = ControlOptions.PeriodMs;
         long pastMs = Math.Min(live.Max(node => node.AliveMs), options.UnheardMs) / Period * Period;
         long endMs = options.SilenceMs + options.UnheardMs + (mustPause ? FailoverRules.LongestPauseMs : 0);
-        for (long ms = -pastMs; ms <= endMs && takeOvers.Count < served.Length; ms += Period)
+        HashSet<string> settled = new(StringComparer.Ordinal);
+        for (long ms = -pastMs; ms <= endMs && settled.Count < served.Length; ms += Period)
         {
             foreach (LiveNode node in live.Where(one => ms > 0 ? one.Beat.Node != lost : -ms <= one.AliveMs))
             {
@@ -84,11 +85,17 @@ internal sealed record FailoverForecast(
             {
                 Only = served, BrokenLinks = broken,
             };
-            foreach (ControlAction action in controller.Decide(moment).Actions
+            ControlPlan plan = controller.Decide(moment);
+            foreach (ControlAction action in plan.Actions
                 .Where(action => action is TakeOverAction or ReleaseAction))
             {
                 takeOvers[action.Volume] = ((action as TakeOverAction)?.Command.Node, ms);
+                _ = settled.Add(action.Volume);
             }
+
+            // The heartbeats stay the same, so only a pause can end a wait.
+            settled.UnionWith(plan.Notes.Where(note => !mustPause && note.Kind == EventKinds.FailoverWaits)
+                .Select(note => note.Subject));
         }
 
         return new FailoverForecast(leader, takeOvers, controller.Notes);

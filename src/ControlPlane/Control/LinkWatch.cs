@@ -24,7 +24,7 @@ internal sealed class LinkWatch(ControlOptions options)
     public void Hear(Heartbeat beat, long nowMs)
     {
         // A node hears itself from its second heartbeat on. Until then, its list says nothing.
-        if (!beat.IsPausing && beat.Heard.Any(one => one.Node == beat.Node))
+        if (beat is { IsPausing: false, Heard.Count: > 0 } && beat.Heard.Any(one => one.Node == beat.Node))
         {
             _beats[beat.Node] = (beat, nowMs);
         }

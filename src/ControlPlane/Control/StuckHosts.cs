@@ -15,9 +15,19 @@ internal sealed class StuckHosts(NodeWatch watch, ControlOptions options)
     private readonly Dictionary<string, (uint Node, long SinceMs)> _stuck = new(StringComparer.Ordinal);
     private readonly Dictionary<string, HashSet<uint>> _failed = new(StringComparer.Ordinal);
 
-    /// <summary>Records a heartbeat.</summary>
-    public void Hear(Heartbeat beat) => _reported[beat.Node] = beat.Volumes
-        .Where(one => one.IsStuck == true).Select(one => one.Volume).ToHashSet(StringComparer.Ordinal);
+    /// <summary>Records a heartbeat. A forecast replays many, so the usual one allocates nothing.</summary>
+    public void Hear(Heartbeat beat)
+    {
+        _ = _reported.Remove(beat.Node);
+        for (int i = 0; i < beat.Volumes.Count; i++)
+        {
+            if (beat.Volumes[i].IsStuck == true)
+            {
+                _ = _reported.TryAdd(beat.Node, new HashSet<string>(StringComparer.Ordinal));
+                _ = _reported[beat.Node].Add(beat.Volumes[i].Volume);
+            }
+        }
+    }
 
     /// <summary>Forgets the volumes, when this node does not lead.</summary>
     public void Clear()

@@ -9,7 +9,8 @@ internal static class BackupCauses
 {
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } = [.. ((Cause[])[Overdue, NodeAway, Failed, TrialFailed])
-        .Select(cause => (Cause)(s => cause(s).Concat(NamedOf(s).SelectMany(named => cause(named)))))];
+        .Select(cause => (Cause)(s => s.Facts.NamedBackups.Count == 0 ? cause(s)
+            : cause(s).Concat(NamedOf(s).SelectMany(named => cause(named)))))];
 
     // The volume as if each named schedule were its own.
     private static IEnumerable<VolumeSituation> NamedOf(VolumeSituation s) => s.Facts.NamedBackups.Select(
