@@ -222,9 +222,7 @@ internal static class AdminTables
             ["VOLUME", "SIZE", "HEALTH", "IN SYNC", "MISSING", "NEXT LOSS", "W", "FAILOVER", "ATTACHED"],
             volumes.Select(volume => new[]
             {
-                volume.Name, Sizes.Format(volume.SizeBytes), volume.Health,
-                $"{volume.Replicas.Count(one => one.IsWell() && one.IsExcluded != true)} of " +
-                $"{Math.Max(volume.Replicas.Count, volume.GoalReplicas())}",
+                volume.Name, Sizes.Format(volume.SizeBytes), volume.Health, InSync(volume),
                 Missing(volume.Replicas), volume.NextLoss?.Replace('-', ' ') ?? None,
                 volume.WriteQuorum.ToString(), ValueWords.Of(volume.Failover),
                 AttachedTo(volume),
@@ -342,6 +340,14 @@ internal static class AdminTables
                 output.Say($"{"",-8} -> {where}{command}");
             }
         }
+    }
+
+    // While the writer does not answer, no replica has a stage, although all of them may have every write.
+    private static string InSync(VolumeView volume)
+    {
+        int count = volume.Replicas.Count(one => one.IsWell() && one.IsExcluded != true);
+        return count == 0 && volume.Replicas.Any(one => one.Stage is null) ? "unknown"
+            : $"{count} of {Math.Max(volume.Replicas.Count, volume.GoalReplicas())}";
     }
 
     // For several replicas: the total missing data, and the time until the last one is in sync.

@@ -14,6 +14,9 @@ internal sealed record AdminSession(
     ParseResult Parse, Output Output, CommandContext Context, AdminClient Cluster,
     CancellationToken Ended)
 {
+    /// <summary>Whether <see cref="Confirm"/> would ask the operator.</summary>
+    public bool WouldAsk => !Parse.GetValue(AdminVerb.Yes) && Context.HasOperator && !Output.IsJson;
+
     public T? Value<T>(Option<T> option) => Parse.GetValue(option);
 
     public T Value<T>(Argument<T> argument) => Parse.GetRequiredValue(argument);
@@ -30,7 +33,7 @@ internal sealed record AdminSession(
     /// <summary>Confirms an irreversible action: the operator types a name, unless --yes was given.</summary>
     /// <param name="what">What is going to happen.</param>
     /// <param name="kind">volume, or node.</param>
-    /// <exception cref="CommandException">Not confirmed. No request was sent to the daemon.</exception>
+    /// <exception cref="CommandException">Not confirmed. Nothing was changed.</exception>
     public void Confirm(string what, string kind, string name)
     {
         if (Parse.GetValue(AdminVerb.Yes))
@@ -38,7 +41,7 @@ internal sealed record AdminSession(
             return;
         }
 
-        if (!Context.HasOperator || Output.IsJson)
+        if (!WouldAsk)
         {
             throw new CommandException(ExitCode.Usage,
                 $"{what}",

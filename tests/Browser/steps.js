@@ -10,11 +10,11 @@ const phone = { width: 360, height: 740 };
 export const misdeeds = [];
 let requests = 0;
 
-const row = (page, volume) => page.locator(`li.volume[data-volume="${volume}"]`);
+const row = (page, volume) => page.locator(`.volume[data-volume="${volume}"]`);
 const opener = (page, volume) => row(page, volume).locator('.opener');
 const focusedText = page => page.evaluate(() => document.activeElement.textContent);
 const rowsAre = (page, count) =>
-  page.waitForFunction(count => document.querySelectorAll('li.volume').length === count, count);
+  page.waitForFunction(count => document.querySelectorAll('.volume').length === count, count);
 
 async function refreshed(page) {
   const before = await page.locator('#source').innerText();
@@ -42,10 +42,44 @@ export async function behaved(page) {
   assert.equal(await page.locator('[style], body script, style, img').count(), 0);
 }
 
-/** Waits until the page's first line gives this answer. */
+/** Waits until the page's first line is this, in the tone of its first word. */
+export async function begins(page, line) {
+  const tone = line.split(':')[0].toLowerCase().replace('healthy', 'good');
+  await page.waitForFunction(([line, tone]) => document.body.innerText.trim().split('\n')[0] === line &&
+    document.querySelector(`.health.${tone}`), [line, tone], { polling: 100 });
+}
+
+/** Waits until the forecast gives this answer. */
 export async function answers(page, answer) {
-  await page.waitForFunction(line => document.body.innerText.trim().split('\n')[0] === line,
+  await page.waitForFunction(line => document.querySelector('#answer h2')?.textContent.trim() === line,
     `Any one node may be lost: ${answer}`, { polling: 100 });
+}
+
+export async function hasNothingRed(page) {
+  assert.equal(await page.locator('.critical').count(), 0);
+}
+
+/** Clicks a column's title, and waits for the volume that must then come first. */
+export async function sorts(page, column, direction, first) {
+  await page.locator('table.volumes thead').getByRole('button', { name: column }).click();
+  await shows(page, `th[aria-sort=${direction}]`, column);
+  await shows(page, '.volume:first-of-type .opener', first);
+}
+
+export async function clicks(page, name) {
+  await page.getByRole('button', { name, exact: true }).click();
+}
+
+export async function copies(page, line) {
+  await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
+  await page.getByRole('button', { name: `Copy: ${line}`, exact: true }).first().click();
+  assert.equal(await page.evaluate(() => navigator.clipboard.readText()), line);
+}
+
+/** The requests are in the audit log, and not among the events. */
+export async function keepsRequestsApart(page) {
+  await shows(page, '#request-list', 'POST /v1/');
+  assert.doesNotMatch(await page.locator('#event-list').innerText(), /POST \/v1\//);
 }
 
 export async function shows(page, selector, text) {
@@ -53,7 +87,7 @@ export async function shows(page, selector, text) {
 }
 
 export async function opensVolume(page, volume) {
-  await page.locator(`li.volume[data-volume=${volume}] .opener`).click();
+  await page.locator(`.volume[data-volume=${volume}] .opener`).click();
 }
 
 export async function picture(page, name) {
@@ -82,15 +116,15 @@ export async function looksRight(page, name) {
   }
 }
 
-/** The markup is in an event, and is typed into the filter. */
+/** The markup is in a request, and is typed into the filter. */
 export async function showsAsText(page, markup) {
-  await page.locator('[data-action=events]').click();
-  await shows(page, '#event-list', markup);
+  await page.locator('[data-action=requests]').click();
+  await shows(page, '#request-list', markup);
   await page.locator('#filter').fill(markup);
   await shows(page, '#volume-list', 'No volume matches');
   assert.equal(await page.locator('img').count(), 0);
   await page.getByRole('button', { name: 'Clear the filter' }).click();
-  await page.locator('[data-action=events]').click();
+  await page.locator('[data-action=requests]').click();
 }
 
 /** Waits for the plots of a volume: each has a peak and a line above the axis, or none has a peak. */
@@ -132,7 +166,7 @@ export async function logsIn(page, url) {
 }
 
 export async function isLoggedOut() {
-  await answers(guest, 'unknown, because the login has ended');
+  await begins(guest, 'Unknown: the login has ended');
   await guest.getByRole('link', { name: 'Log in again' }).waitFor();
   await guest.close();
 }
@@ -176,11 +210,11 @@ export async function worksByKeyboard(page) {
 
 /** Waits until the replica's bar has grown, and its text has changed with it. */
 export async function resyncMoves(page, volume, node) {
-  const place = `li.volume[data-volume="${volume}"] .place[data-node="${node}"]`;
+  const place = `.volume[data-volume="${volume}"] .missing[data-node="${node}"]`;
   const next = async before => (await page.waitForFunction(([place, before]) => {
     const [value, text] =
-      [document.querySelector(`${place} progress`)?.value, document.querySelector(place).innerText];
-    return value > before.value && /resyncing\s+[\d.]+\s\w+\smissing/.test(text) && text !== before.text &&
+      [document.querySelector(`${place} progress`)?.value, document.querySelector(place)?.innerText];
+    return value > before.value && /[\d.]+\s\w+\smissing/.test(text) && text !== before.text &&
       { value, text };
   }, [place, before], { polling: 50 })).jsonValue();
   await next(await next({ value: -1 }));
@@ -190,7 +224,7 @@ export async function resyncMoves(page, volume, node) {
 export async function findsAmongMany(page) {
   const elements = await page.locator('*').count();
   assert.ok(elements < 2500, `the page has ${elements} elements`);
-  await page.getByRole('button', { name: 'more volumes at risk' }).click();
+  await page.getByRole('button', { name: 'Show why' }).click();
   assert.equal(await page.locator('#answer li').count(), 5);
   await page.getByRole('button', { name: 'Show less' }).click();
   await page.getByRole('button', { name: 'node-05, up' }).click();
@@ -239,7 +273,7 @@ export async function forgetsItsAnswerWhileAway(page) {
   const lineIf = hidden => page.evaluate(hidden => {
     Object.defineProperty(document, 'hidden', { value: hidden, configurable: true });
     document.dispatchEvent(new Event('visibilitychange'));
-    return document.querySelector('h1').textContent;
+    return document.querySelector('#answer h2').textContent;
   }, hidden);
   assert.match(await lineIf(true), /checking/);
   await page.evaluate(() => performance.clearResourceTimings());
@@ -256,7 +290,7 @@ export async function forgetsItsAnswerWhileAway(page) {
     const now = Date.now;
     Date.now = () => now() + 3600e3;
   });
-  await shows(page, 'h1', /unknown, because (the last answer is too old|this page has no news)/);
+  await shows(page, '#answer h2', /unknown, because (the last answer is too old|this page has no news)/);
   await page.unrouteAll({ behavior: 'ignoreErrors' });
   await answers(page, 'yes');
 }

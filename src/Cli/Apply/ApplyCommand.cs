@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text.Json.Serialization;
 using Ublk.Cli.Help;
+using Ublk.Cli.Volume;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 
@@ -54,7 +55,7 @@ internal sealed class ApplyCommand
         }
 
         ApplyStep[] steps = [.. plan.Steps.Where(step => step.Kind != StepKind.Wait)];
-        Confirm(session, steps);
+        await ConfirmAsync(session, steps);
 
         // The time that the operator took to answer does not count.
         using var wait = new CommandWait(session);
@@ -145,7 +146,7 @@ internal sealed class ApplyCommand
         }
     }
 
-    private void Confirm(AdminSession session, ApplyStep[] steps)
+    private async Task ConfirmAsync(AdminSession session, ApplyStep[] steps)
     {
         if (steps.Length == 0 || session.Value(AdminVerb.Yes))
         {
@@ -168,9 +169,7 @@ internal sealed class ApplyCommand
 
         foreach (ApplyStep deletion in steps.Where(step => step.Kind == StepKind.Delete))
         {
-            string volume = deletion.Wanted.Name;
-            session.Confirm(
-                $"volume {volume} will be deleted, with its data and snapshots", "volume", volume);
+            await DeletionPrompt.ConfirmAsync(session, deletion.Wanted.Name);
         }
     }
 

@@ -30,8 +30,8 @@ internal static class DrillCommands
         };
         without.CompletionSources.Add(_ => names.Nodes);
         return new Verb("plan", "Show what would happen if a node or a disk failed now",
-            "The command changes nothing. The exit code is 10 unless every volume would stay writable or " +
-            "fail over by itself.",
+            "The command changes nothing. The exit code is 10 unless every volume would stay writable, " +
+            "fail over by itself, or need only a takeover because its failover is manual.",
             examples: ["drill plan --without gamma"])
         {
             without,

@@ -24,17 +24,24 @@ internal static class WhatIfText
 
         string[] needed =
         [
-            .. view.Losses.Where(loss => loss.Volumes.Any(fate => fate.Outcome == WhatIfOutcome.Stops))
+            .. view.Losses.Where(loss => loss.Volumes.Any(fate => fate.IsUnsafe()))
                 .Select(loss => $"node {loss.Node}"),
         ];
-        output.Say(view.IsSafe ? "\nno volume would stop"
-            : $"\nvolumes would stop without {string.Join(", or ", needed)}");
+        int takeovers = view.Losses.Sum(loss => loss.Volumes.Count(fate => fate.NeedsTakeover == true));
+        output.Say("");
+        if (takeovers > 0)
+        {
+            output.Say($"{Phrase.Count(takeovers, "volume")} would need a takeover by an operator");
+        }
+
+        output.Say(view.IsSafe ? $"no {(takeovers > 0 ? "other " : "")}volume would stop"
+            : $"volumes would stop without {string.Join(", or ", needed)}");
     }
 
     private static void Show(string loss, IReadOnlyList<VolumeFateView> volumes, Output output)
     {
         output.Say($"if {loss} now:" + (volumes.Count == 0 ? " no volume is affected" : ""));
-        foreach (VolumeFateView fate in volumes.OrderByDescending(fate => fate.Outcome))
+        foreach (VolumeFateView fate in volumes.OrderByDescending(fate => (fate.IsUnsafe(), fate.Outcome)))
         {
             output.Say($"  volume {fate.Volume} {fate.Text}" +
                 (fate.Command is { } command ? $"\n    {command}" : ""));

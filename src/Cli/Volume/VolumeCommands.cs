@@ -229,8 +229,7 @@ internal sealed class VolumeCommands(CompletionNames names)
         }.Changes(async session =>
         {
             string volume = RequestRules.Volume(session.Value(name));
-            session.Confirm(
-                $"volume {volume} will be deleted, with its data and snapshots", "volume", volume);
+            await DeletionPrompt.ConfirmAsync(session, volume);
             bool isChanged = await session.RemoveAsync(
                 () => session.Cluster.CallAsync(VolumeApi.DeleteVolume.For(volume), session.Ended),
                 () => ExistsAsync(session, volume));

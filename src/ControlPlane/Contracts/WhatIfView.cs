@@ -12,7 +12,7 @@ internal enum WhatIfOutcome
 }
 
 /// <summary>What would happen if a node died now.</summary>
-/// <param name="IsSafe">Whether no volume would stop.</param>
+/// <param name="IsSafe">Whether no volume would stop, apart from those that only need a takeover.</param>
 /// <param name="Losses">One answer for each node that was asked about.</param>
 internal sealed record WhatIfView(bool IsSafe, IReadOnlyList<NodeLossView> Losses)
 {
@@ -47,6 +47,24 @@ internal sealed record VolumeFateView(string Volume, WhatIfOutcome Outcome, stri
     /// <summary>Whether it would go on with one replica, the others being excluded.</summary>
     public bool? IsAlone { get; init; }
 
+    /// <summary>
+    /// True if it stops only because its failover is manual, and an operator could take it over with every
+    /// acknowledged write; else absent.
+    /// </summary>
+    public bool? NeedsTakeover { get; init; }
+
+    /// <summary>True if it stands still already, without a further loss; else absent.</summary>
+    public bool? HasStopped { get; init; }
+
+    /// <summary>True if its writes would be slower until a resync ends; else absent.</summary>
+    public bool? IsSlower { get; init; }
+
+    /// <summary>Whether a detached volume could still be attached. Older daemons omit it.</summary>
+    public bool? CanAttach { get; init; }
+
     /// <summary>The command that prevents the stop, or else ends it; null for none.</summary>
     public string? Command { get; init; }
+
+    /// <summary>Whether it stops, and a takeover would not help.</summary>
+    public bool IsUnsafe() => Outcome == WhatIfOutcome.Stops && NeedsTakeover != true;
 }

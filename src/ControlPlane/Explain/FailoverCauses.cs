@@ -22,14 +22,20 @@ internal static class FailoverCauses
 
     private static IEnumerable<Finding> Manual(VolumeSituation s)
     {
-        bool isManual = s.Facts.Record.Failover == FailoverPolicy.Manual;
-        if (s is { Phase: VolumePhase.Silent, IsCurrent: true } && isManual)
+        if (s is not { Phase: VolumePhase.Silent, IsCurrent: true } ||
+            s.Facts.Record.Failover != FailoverPolicy.Manual)
         {
-            yield return Findings.Of(FindingCode.FailoverManual, Severity.Note,
-                $"volume {s.Volume} waits for an operator: its failover is manual. With automatic " +
-                "failover, the cluster attaches it to another node as soon as enough replicas are reachable.",
-                OperatorCommand.FailOver(s.Volume));
+            yield break;
         }
+
+        string waits = $"volume {s.Volume} waits for an operator: its failover is manual.";
+
+        // An automatic failover would move the disk of a virtual machine, but not the machine.
+        yield return s.Facts.Record.Attachment?.VhostUser is not null
+            ? Findings.Of(FindingCode.FailoverManual, Severity.Note, waits, advice: null)
+            : Findings.Of(FindingCode.FailoverManual, Severity.Note,
+                $"{waits} With automatic failover, the cluster attaches it to another node as soon as " +
+                "enough replicas are reachable.", OperatorCommand.FailOver(s.Volume));
     }
 
     private static IEnumerable<Finding> FailedOver(VolumeSituation s)

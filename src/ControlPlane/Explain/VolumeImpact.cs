@@ -9,13 +9,6 @@ namespace Ublk.ControlPlane.Explain;
 /// </summary>
 internal sealed class VolumeImpact(VolumeFacts before)
 {
-    /// <summary>How the fate of a volume begins that needs no further loss to stop.</summary>
-    public const string StandsStill = "stands still already";
-
-    public const string Slower = "stays writable, more slowly until a resync ends";
-
-    public const string CannotAttach = "is detached, and could not be attached";
-
     // From the controller's decision to the first write on the new host.
     private const int AttachMs = 1000;
 
@@ -24,9 +17,11 @@ internal sealed class VolumeImpact(VolumeFacts before)
 
     private readonly VolumeSituation _now = new(before);
     private bool? _isServed;
-    private VolumeFateView? _standstill;
 
     private bool IsServed => _isServed ??= _now is { Phase: VolumePhase.Serving, CanServe: true };
+
+    private VolumeFateView Standstill =>
+        field ??= Stops(before, "stands still already") with { HasStopped = true };
 
     /// <summary>The volume's fate; null if the node means nothing to it.</summary>
     /// <param name="factsWithout">Gives the facts with the node unreachable, if they are needed.</param>
@@ -37,7 +32,7 @@ internal sealed class VolumeImpact(VolumeFacts before)
         AttachmentRecord? attachment = volume.Standing == VolumeStanding.Ready ? volume.Attachment : null;
         if (attachment is not null && !IsServed)
         {
-            return _standstill ??= Stops(before, StandsStill);
+            return Standstill;
         }
 
         if (attachment?.Node != lost && volume.Replicas.All(replica => replica.Node != lost))
@@ -73,17 +68,28 @@ internal sealed class VolumeImpact(VolumeFacts before)
         if (before.Record is not { Standing: VolumeStanding.Ready, Attachment: not null })
         {
             return new VolumeFateView(volume, WhatIfOutcome.Detached,
-                then.CanRecover ? "is detached, and could be attached" : CannotAttach);
+                $"is detached, and could {(then.CanRecover ? "" : "not ")}be attached")
+            {
+                CanAttach = then.CanRecover,
+            };
         }
 
         if (!IsServed)
         {
-            return Stops(before, StandsStill);
+            return Standstill;
+        }
+
+        if (then is { CanServe: true, Spare: < 0 })
+        {
+            return new(volume, WhatIfOutcome.StaysWritable, "stays writable, more slowly until a resync ends")
+            {
+                IsSlower = true,
+            };
         }
 
         if (then.CanServe)
         {
-            return new(volume, WhatIfOutcome.StaysWritable, then.Spare < 0 ? Slower : "stays writable");
+            return new(volume, WhatIfOutcome.StaysWritable, "stays writable");
         }
 
         if (then.Survival.GoesOn && Exclusion(then) is var (without, isAlone))
@@ -106,9 +112,12 @@ internal sealed class VolumeImpact(VolumeFacts before)
         uint lost, VolumeFacts after, VolumeSituation then, FailoverForecast forecast, int excludeMs)
     {
         VolumeRecord volume = before.Record;
-        if (!forecast.TakeOvers.TryGetValue(volume.Name, out (uint? Node, long AfterMs) next))
+        bool failsOver = forecast.TakeOvers.TryGetValue(volume.Name, out (uint? Node, long AfterMs) next);
+        bool awaitsOperator = volume.Failover == FailoverPolicy.Manual && forecast.Leader is not null &&
+            then is { HasEveryWrite: true, NodeToAttach: not null };
+        if (!failsOver && !awaitsOperator)
         {
-            return WithoutFailover(after, then, forecast);
+            return WithoutFailover(after, forecast);
         }
 
         // The controller counts replicas whose node is there; a writer needs them to have the data too.
@@ -122,6 +131,17 @@ internal sealed class VolumeImpact(VolumeFacts before)
             };
         }
 
+        // No command: manual failover is a choice, and the right one for the disk of a virtual machine.
+        if (!failsOver)
+        {
+            return new VolumeFateView(volume.Name, WhatIfOutcome.Stops,
+                $"needs a takeover, because its failover is manual; node {then.NodeToAttach} could serve " +
+                "it with every acknowledged write")
+            {
+                NeedsTakeover = true,
+            };
+        }
+
         string? host = before.Nodes.FirstOrDefault(node => node.Id == next.Node)?.Name;
         int seconds = (int)Math.Ceiling((next.AfterMs + AttachMs + excludeMs) / 1000.0);
         return new VolumeFateView(volume.Name, WhatIfOutcome.FailsOver, $"pauses about {seconds} s, then " +
@@ -131,8 +151,7 @@ internal sealed class VolumeImpact(VolumeFacts before)
         };
     }
 
-    private static VolumeFateView WithoutFailover(
-        VolumeFacts after, VolumeSituation then, FailoverForecast forecast)
+    private static VolumeFateView WithoutFailover(VolumeFacts after, FailoverForecast forecast)
     {
         string volume = after.Record.Name;
         VolumeFateView found = Stops(after, "stops");
@@ -143,15 +162,6 @@ internal sealed class VolumeImpact(VolumeFacts before)
                 Text = "stops: the metadata would have no majority, so no node could take it over; that " +
                     "needs two of three voters",
                 Command = OperatorCommand.ListNodes.Line,
-            };
-        }
-
-        if (after.Record.Failover == FailoverPolicy.Manual && then.CanRecover)
-        {
-            return found with
-            {
-                Text = "stops until an operator takes it over: its failover is manual",
-                Command = OperatorCommand.FailOver(volume).Line,
             };
         }
 

@@ -27,10 +27,12 @@ internal static class Placement
     /// <param name="sizeBytes">The most space that each replica can use.</param>
     /// <param name="nodes">The nodes, in order of choice; empty on failure.</param>
     /// <param name="preferred">A node that is chosen first, if it can take a replica.</param>
+    /// <param name="leastDegraded">The nodes that --allow-degraded needs; null if it is no option.</param>
     /// <returns>An error message with the reason for each node; null on success.</returns>
     public static string? Choose(
         ClusterState state, IReadOnlyList<NodeCapacity> rooms, IReadOnlyList<uint> taken, int count,
-        long sizeBytes, DomainSpread spread, out IReadOnlyList<uint> nodes, uint? preferred = null)
+        long sizeBytes, DomainSpread spread, out IReadOnlyList<uint> nodes, uint? preferred = null,
+        int? leastDegraded = null)
     {
         var chosen = new List<uint>();
         var domains = taken.Select(node => DomainOf(state, node)).ToHashSet(StringComparer.Ordinal);
@@ -66,8 +68,18 @@ internal static class Placement
                 .Select((node, at) => $"{(at == 0 ? ':' : ';')} node {node.Name} {WhyNot(node)}")) +
             ". To fix this, " + (RoomRemedyFor(
                 state, [.. rooms.Where(room => OtherProblemOf(state, room, taken) is null)], count, sizeBytes)
-                ?? "make another node able to take one, or add a node" +
-                (chosen.Count > 0 ? $"; or ask for fewer with --replicas {taken.Count + chosen.Count}" : ""));
+                ?? "make another node able to take one, or add a node" + WithFewer());
+
+        string WithFewer()
+        {
+            if (chosen.Count >= leastDegraded && count <= GoalRules.NodesOf(state))
+            {
+                return $"; or begin with {Phrase.Count(chosen.Count, "replica")} by giving " +
+                    "--allow-degraded, and the cluster adds the rest when it can";
+            }
+
+            return chosen.Count > 0 ? $"; or ask for fewer with --replicas {taken.Count + chosen.Count}" : "";
+        }
 
         string WhyNot(NodeRecord node)
         {
@@ -91,12 +103,13 @@ internal static class Placement
     /// <exception cref="CommandException">Too few nodes can take a replica.</exception>
     public static IReadOnlyList<uint> Require(
         ClusterState state, IReadOnlyList<NodeCapacity> rooms, IReadOnlyList<uint> taken, int count,
-        int least, long sizeBytes, DomainSpread spread, uint? preferred = null)
+        int least, long sizeBytes, DomainSpread spread, uint? preferred = null, int? leastDegraded = null)
     {
         for (; ; count--)
         {
             string? problem = Choose(
-                state, rooms, taken, count, sizeBytes, spread, out IReadOnlyList<uint> nodes, preferred);
+                state, rooms, taken, count, sizeBytes, spread, out IReadOnlyList<uint> nodes, preferred,
+                leastDegraded);
             if (problem is null)
             {
                 return nodes;

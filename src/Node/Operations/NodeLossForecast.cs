@@ -30,8 +30,7 @@ internal static class NodeLossForecast
                 ]);
             }),
         ];
-        return new WhatIfView(
-            losses.SelectMany(loss => loss.Volumes).All(fate => fate.Outcome != WhatIfOutcome.Stops), losses)
+        return new WhatIfView(!losses.SelectMany(loss => loss.Volumes).Any(fate => fate.IsUnsafe()), losses)
         {
             Disks = now.State.Nodes
                 .Where(node => node is { IsMember: true, StoredDisks: not null } &&

@@ -104,7 +104,8 @@ internal sealed class VolumeService(
             volume, now => new ChangeVolume(now.Name, now.Version) { Standing = VolumeStanding.Ready },
             CancellationToken.None);
         events.Add(EventKinds.VolumeCreated, volume.Name,
-            $"volume {volume.Name}, {Sizes.Format(request.SizeBytes)}, on {volume.Replicas.Count} nodes");
+            $"volume {volume.Name} was created with {Sizes.Format(request.SizeBytes)} and " +
+            Phrase.Count(volume.Replicas.Count, "replica"));
         if (volume.Restore is not null)
         {
             _ = await jobs.BeginAsync(JobRecord.Restore([volume]), CancellationToken.None);
@@ -290,7 +291,8 @@ internal sealed class VolumeService(
             state, disks.Best, [], goal.Replicas,
             request.AllowsDegraded == true ? GoalRules.LeastOf(goal, degrade) : goal.Replicas,
             request.SizeBytes, request.RequiresDomains ? DomainSpread.Require : DomainSpread.Prefer,
-            state.Nodes.FirstOrDefault(node => node.IsMember && node.Name == request.PreferredNode)?.Id);
+            state.Nodes.FirstOrDefault(node => node.IsMember && node.Name == request.PreferredNode)?.Id,
+            GoalRules.LeastOf(goal, degrade));
 
     // Deleting is safe: nothing was ever written to the volume.
     private async Task UndoAsync(VolumeRecord volume)

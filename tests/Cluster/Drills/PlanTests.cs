@@ -40,6 +40,8 @@ public sealed class PlanTests
                 [.. plan.Json.GetProperty("losses")[0].GetProperty("volumes").EnumerateArray()];
             JsonElement FateOf(string volume) =>
                 fates.Single(one => one.GetProperty("volume").GetString() == volume);
+            Assert.Equal(["manual"], fates.Where(one => one.TryGetProperty("needsTakeover", out _))
+                .Select(one => one.GetProperty("volume").GetString()), StringComparer.Ordinal);
             await lost.KillAsync();
             TestNode next = await cluster.NextHostAsync("auto", lost);
             Assert.Equal(FateOf("auto").GetProperty("nextNode").GetString(), next.Name);

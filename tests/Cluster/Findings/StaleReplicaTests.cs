@@ -39,7 +39,7 @@ public sealed class StaleReplicaTests
             // Alone, it cannot know what it has missed.
             alpha.Freeze();
             beta.Freeze();
-            Assert.Matches("db .* 0 of 3 +unknown ", (await gamma.DoAsync("volume", "list")).Output);
+            Assert.Matches("db .* unknown +unknown ", (await gamma.DoAsync("volume", "list")).Output);
             alpha.Thaw();
             beta.Thaw();
 

@@ -22,6 +22,7 @@ public sealed class UpkeepTests
                 await alpha.RefusalOfAsync("POST", "volumes", """{"name":"db","sizeBytes":4096}"""));
             (await alpha.AskAsync("volume", "create", "db", "--size", "1M", "--allow-degraded", "--quorum",
                 "3")).Refused(1, "gamma");
+            (await alpha.AskAsync("volume", "create", "db", "--size", "1M")).Refused(1, "--allow-degraded");
             await alpha.ServeAsync("db", "--allow-degraded");
             await using BlockLoad load = await BlockLoad.StartAsync(alpha.SocketOf("db"), "db");
             await alpha.TellsAsync("db", "replicas-below-wanted");

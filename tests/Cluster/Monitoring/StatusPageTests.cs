@@ -12,6 +12,7 @@ public sealed class StatusPageTests
 {
     private const int Port = 7480;
     private const string Markup = "<img src=x onerror=alert(1)>";
+    private const string Healthy = "Healthy: every node answers, and no volume has a problem";
     private const int Mebibytes = 384;
 
     [Fact]
@@ -59,7 +60,7 @@ public sealed class StatusPageTests
     private static async Task BeginAsync(TestCluster cluster, Browser browser)
     {
         await browser.DoAsync("open", $"http://{cluster.Alpha.Address}:{Port}/");
-        await browser.DoAsync("answers", "unknown, because this node belongs to no cluster yet");
+        await browser.DoAsync("begins", "Unknown: this node belongs to no cluster yet");
         await browser.DoAsync("shows", "#notice", "qublk node init --address HOST");
         await browser.DoAsync("looksRight", "new");
         await cluster.JoinAsync(3);
@@ -77,21 +78,22 @@ public sealed class StatusPageTests
             AttachAsync(cluster.Beta, "logs", ["64M"], Path.Combine(cluster.Beta.Run, Markup)),
             cluster.Gamma.DoAsync("volume", "create", "archive", "--size", "32M", "--node", "beta", "--node",
                 "gamma", "--quorum", "1"));
-        await browser.DoAsync("answers", "no, because volume logs would stop without node beta");
-        await browser.DoAsync("shows", "#answer", "qublk volume set logs --failover auto");
-        await browser.DoAsync("shows", "li.node[data-node=beta]", "If lost: 1 volume stops");
-        await PlanEndsWithAsync(cluster, 10);
-        await browser.DoAsync("picture", "manual");
-        await cluster.Alpha.DoAsync("volume", "set", "logs", "--failover", "auto");
         await browser.DoAsync("answers",
             "no, because detached volume archive could not be attached without node beta or gamma");
         await cluster.Alpha.DoAsync("volume", "delete", "archive", "--yes");
         await cluster.Alpha.DoAsync("volume", "create", "archive", "--size", "32M");
-        await browser.DoAsync("answers", "yes");
+        await browser.DoAsync("answers", "yes, but volume logs would need a takeover");
+        await browser.DoAsync("begins", Healthy);
+        await browser.DoAsync("shows", "li.node[data-node=beta]", "If lost: 1 volume needs a takeover");
         await PlanEndsWithAsync(cluster, 0);
+        await browser.DoAsync("picture", "manual");
+        await cluster.Alpha.DoAsync("volume", "set", "logs", "--failover", "auto");
+        await browser.DoAsync("answers", "yes");
+        await browser.DoAsync("keepsRequestsApart");
         await browser.DoAsync("showsAsText", Markup);
         await cluster.Alpha.DoAsync("snapshot", "create", "logs");
-        await browser.DoAsync("shows", "#volume-list", "snapshot 1 min ago");
+        await browser.DoAsync("shows", "[data-volume=logs] .column-snapshots", "1 (1 min ago)");
+        await browser.DoAsync("shows", "[data-volume=archive] .column-used", "B");
     }
 
     private static async Task ShowLoadAndReportsAsync(TestCluster cluster, Browser browser)
@@ -138,7 +140,8 @@ public sealed class StatusPageTests
         TestNode gamma = cluster.Gamma;
         await gamma.KillAsync();
         await browser.DoAsync("answers", "no, because 2 volumes would stop without node alpha or beta");
-        await browser.DoAsync("shows", "li.node[data-node=gamma]", "does not answer");
+        await browser.DoAsync("begins", "Warning: node gamma does not answer");
+        await browser.DoAsync("shows", "#capacity", "The disks of node gamma are not counted");
         await browser.DoAsync("shows", "#event-list", "heartbeats from node gamma");
         await Task.WhenAll(
             browser.DoAsync("looksRight", "lost"), PlanEndsWithAsync(cluster, 10), FillAsync(cluster.Alpha));
@@ -166,12 +169,14 @@ public sealed class StatusPageTests
         // A frozen daemon keeps its connections open, so no request fails at once.
         cluster.Alpha.Freeze();
         await browser.DoAsync("answers", "unknown, because this page cannot reach node alpha");
+        await browser.DoAsync("begins", "Unknown: this page cannot reach node alpha");
         await browser.DoAsync("shows", "#notice", "may be wrong by now");
         await browser.DoAsync("looksRight", "stale");
         await Task.WhenAll(cluster.Beta.KillAsync(), cluster.Gamma.KillAsync());
         cluster.Alpha.Thaw();
         await browser.DoAsync(
             "answers", "no, because the metadata has no leader, so no volume could fail over now");
+        await browser.DoAsync("begins", "Critical: the metadata has no leader");
         await browser.DoAsync("shows", "#node-counts", "2 not answering");
         await browser.DoAsync("picture", "leaderless");
     }

@@ -47,9 +47,10 @@ public sealed class AdminConsentTests
                 $"that is not '{name}'; nothing was done", refused.Error, StringComparison.Ordinal);
         }
 
-        Assert.Empty(host.Operations.Calls);
+        // A prompt may read the list of volumes.
+        Assert.DoesNotContain(host.Operations.Calls, one => one != "volumes");
         Assert.Equal(0, (await host.RunAsync(line, name)).Code);
-        Assert.Equal(call, string.Join("; ", host.Operations.Calls));
+        Assert.Equal(call, string.Join("; ", host.Operations.Calls.Where(one => one != "volumes")));
     }
 
     [Theory]

@@ -54,6 +54,10 @@ internal static partial class ExplanationRules
             Assert.Contains(finding.Severity, s_severities, StringComparer.Ordinal);
             Assert.Contains(finding.Code, Codes);
             AssertReads(facts, finding);
+            Assert.True(
+                finding.Severity is Severity.Note or Severity.Ok ||
+                FindingSummaries.Of(finding.Code) != finding.Code,
+                $"add {finding.Code} to FindingSummaries");
             Assert.Equal(NeedsHost().IsMatch(finding.Command ?? ""), finding.RunOn is not null);
             foreach (string command in CommandsOf(finding))
             {

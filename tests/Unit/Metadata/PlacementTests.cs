@@ -47,6 +47,15 @@ public sealed class PlacementTests
         Assert.EndsWith("or ask for fewer with --replicas 1", problem, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData(3, 2, "begin with 2 replicas by giving --allow-degraded")]
+    [InlineData(3, 3, "ask for fewer with --replicas 2")]
+    [InlineData(2, 2, "ask for fewer with --replicas 2")]
+    public void AllowDegradedIsAdvisedIfItWouldWork(int nodes, int leastDegraded, string advice) =>
+        Assert.Contains(advice, Placement.Choose(
+            ClusterWorld.Of(nodes).State, [Room(1, 500), Room(2, 500)], [], 3, Size, DomainSpread.Prefer,
+            out _, leastDegraded: leastDegraded), StringComparison.Ordinal);
+
     [Fact]
     public void ReservedSpaceIsNotReservedAgain()
     {

@@ -28,14 +28,17 @@ internal sealed class LargeCluster
     /// <param name="volumes">How many, named from vol-0000 on.</param>
     /// <param name="nodes">How many, named from node-01 on; at least 5.</param>
     /// <param name="hasTrouble">Whether anything is wrong.</param>
-    public LargeCluster(int volumes = 1000, int nodes = 50, bool hasTrouble = true)
+    /// <param name="change">Changes a volume, given with its number.</param>
+    public LargeCluster(
+        int volumes = 1000, int nodes = 50, bool hasTrouble = true,
+        Func<VolumeRecord, int, VolumeRecord>? change = null)
     {
         (_hasTrouble, _nodes) = (hasTrouble, nodes);
         State = new ClusterState
         {
             Cluster = $"{0xc1:x32}", Revision = 1, Level = ClusterRules.Level,
             Nodes = [.. Enumerable.Range(1, nodes).Select(id => NodeOf((uint)id))],
-            Volumes = [.. Enumerable.Range(0, volumes).Select(VolumeOf)],
+            Volumes = [.. Enumerable.Range(0, volumes).Select(VolumeOf).Select(change ?? ((one, _) => one))],
         };
         Answers = new NodeReports(
             State.Nodes.Where(node => !IsDead(node.Id)).ToDictionary(node => node.Id, ReportOf),
@@ -48,6 +51,31 @@ internal sealed class LargeCluster
     public ClusterState State { get; }
 
     public NodeReports Answers { get; }
+
+    /// <summary>Gives a volume one snapshot for each of the last days, on all its replicas.</summary>
+    public static VolumeRecord WithSnapshots(VolumeRecord volume, int days, DateTimeOffset now) => volume with
+    {
+        StoredSnapshots =
+        [
+            .. Enumerable.Range(1, days).Reverse().Select(day => new SnapshotRecord
+            {
+                Id = $"{day:x32}", Name = $"daily-{day}", TakenAt = now.AddDays(-day), Mark = "", Digest = "",
+                SizeBytes = volume.Configuration.SizeBytes, IsScheduled = true,
+                Copies = [.. volume.Replicas.Select(CopyPlace.Of)],
+            }),
+        ],
+    };
+
+    /// <summary>Gives a volume a good backup, and after it a failed one if there is a problem.</summary>
+    public static VolumeRecord WithBackup(VolumeRecord volume, DateTimeOffset at, string? problem = null)
+    {
+        var good = new BackupResultRecord(at.ToUnixTimeMilliseconds(), "/mnt/backup");
+        BackupResultRecord failure = good with { AtMs = good.AtMs + 3_600_000, Problem = problem };
+        return volume with
+        {
+            Backups = new BackupHistory { LastGood = good, LastFailure = problem is null ? null : failure },
+        };
+    }
 
     /// <summary>A new snapshot, which has computed nothing yet.</summary>
     public ObservedCluster Snapshot() => new(

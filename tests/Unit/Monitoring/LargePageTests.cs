@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Monitoring.Page;
 using Ublk.Node.Operations;
 using Xunit;
@@ -38,12 +39,14 @@ public sealed class LargePageTests(ITestOutputHelper output)
 
     // A busy host changes the time, but not the memory, which grows with the work that is done.
     [Theory]
-    [InlineData(1000, 50, true)]
-    [InlineData(1000, 50, false)]
-    [InlineData(4000, 50, true)]
-    public void TheWorkForEachVolumeIsBounded(int volumes, int nodes, bool hasTrouble)
+    [InlineData(1000, 50, true, false)]
+    [InlineData(1000, 50, false, false)]
+    [InlineData(1000, 50, false, true)]
+    [InlineData(4000, 50, true, false)]
+    public void TheWorkForEachVolumeIsBounded(int volumes, int nodes, bool hasTrouble, bool isManual)
     {
-        var cluster = new LargeCluster(volumes, nodes, hasTrouble);
+        var cluster = new LargeCluster(volumes, nodes, hasTrouble,
+            (volume, _) => isManual ? volume with { Failover = FailoverPolicy.Manual } : volume);
         Assert.InRange(Measure("the look", () => LookAt(cluster)) / volumes, 1, 45_000);
         Assert.InRange(Measure("the answer", () => LossAnswer.Of(cluster.Plan())) / volumes, 1, 120_000);
     }

@@ -1,12 +1,12 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
-using Ublk.ControlPlane.Explain;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Monitoring.Page;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Monitoring;
 
-/// <summary>The first line of the status page.</summary>
+/// <summary>The forecast of the status page.</summary>
 public sealed class LossAnswerTests
 {
     [Fact]
@@ -18,6 +18,40 @@ public sealed class LossAnswerTests
             ["Every attached volume would stay writable, or fail over by itself in about 3 s."],
             answer.Remarks);
         Assert.All(answer.Nodes, node => Assert.Equal((0, 2), (node.Stops, node.FailsOver)));
+    }
+
+    [Fact]
+    public void ManualFailoverNeedsATakeoverAndIsSafe()
+    {
+        WhatIfView plan = new LargeCluster(10, 5, hasTrouble: false,
+            (volume, _) => volume with { Failover = FailoverPolicy.Manual }).Plan();
+        Assert.True(plan.IsSafe);
+        Assert.All(plan.Losses.SelectMany(loss => loss.Volumes), fate => Assert.Null(fate.Command));
+        var answer = LossAnswer.Of(plan);
+        Assert.Equal(("takeover", "10 volumes would need a takeover"), (answer.Word, answer.Because));
+        Assert.All(answer.Nodes, node => Assert.Equal((0, 2), (node.Stops, node.NeedsTakeover)));
+    }
+
+    [Fact]
+    public void AVolumeThatNoTakeoverCouldServeStops()
+    {
+        // With a quorum of three, the two replicas that are left cannot write.
+        WhatIfView plan = new LargeCluster(1, 5, hasTrouble: false, (volume, _) => volume with
+        {
+            Failover = FailoverPolicy.Manual,
+            Configuration = volume.Configuration with { Group = new GroupRecord([1, 2, 3], 3) },
+        }).Plan();
+        Assert.False(plan.IsSafe);
+        var answer = LossAnswer.Of(plan);
+        Assert.Equal(("no", 1, 0), (answer.Word, answer.Nodes[0].Stops, answer.Nodes[0].NeedsTakeover));
+    }
+
+    [Fact]
+    public void AnOlderLeaderThatDoesNotJudgeDetachedVolumesGivesNoYes()
+    {
+        var detached = new VolumeFateView("db", WhatIfOutcome.Detached, "is detached");
+        var plan = new WhatIfView(IsSafe: true, [new("alpha", true, [detached])]);
+        Assert.Equal("unknown", LossAnswer.Of(plan).Word);
     }
 
     [Fact]
@@ -47,7 +81,7 @@ public sealed class LossAnswerTests
     [Fact]
     public void ADetachedVolumeCountsThoughThePlanIsSafe()
     {
-        var detached = new VolumeFateView("db", WhatIfOutcome.Detached, VolumeImpact.CannotAttach);
+        var detached = new VolumeFateView("db", WhatIfOutcome.Detached, "") { CanAttach = false };
         var answer = LossAnswer.Of(new WhatIfView(IsSafe: true, [new("alpha", false, [detached])]));
         Assert.Equal(
             ("no", "detached volume db could not be attached without node alpha"),

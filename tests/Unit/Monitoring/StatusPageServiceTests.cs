@@ -94,6 +94,18 @@ public sealed class StatusPageServiceTests
         Assert.Equal(["node-01", LargeCluster.DeadNode], (await next).Missing);
     }
 
+    [Fact]
+    public async Task RequestsAreListedApartAndPushOutNoEvent()
+    {
+        (_source.Heads["node-01"], _source.RequestsAfter) = (5, 3);
+        Assert.Equal([5ul, 4ul], (await _service.EventsAsync()).Requests.Select(one => one.Seq));
+        _source.Heads["node-01"] = 1000;
+        _time.Advance(TimeSpan.FromSeconds(2));
+        EventsPage page = await _service.EventsAsync();
+        Assert.Equal([3ul, 2ul, 1ul], page.Events.Select(one => one.Seq));
+        Assert.Equal(LatestEvents.Kept, page.Requests.Count);
+    }
+
     private sealed class Source : IPageSource
     {
         private readonly LargeCluster _cluster = new(40, 20);
@@ -108,6 +120,8 @@ public sealed class StatusPageServiceTests
         public Exception? Failure { get; set; }
 
         public bool IsLeaderSilent { get; set; }
+
+        public ulong RequestsAfter { get; set; } = ulong.MaxValue;
 
         public string? Hanging { get; set; }
 
@@ -140,8 +154,8 @@ public sealed class StatusPageServiceTests
             AuditRecord RecordOf(ulong seq) => new()
             {
                 Seq = seq, Node = node, At = LargeCluster.Now.AddSeconds(seq + (node == "node-02" ? 0.5 : 0)),
-                Kind = "request", Subject = "", Text = "", PreviousSha256 = "", BoottimeNs = 0, BootId = "",
-                DaemonNonce = 1,
+                Kind = seq > RequestsAfter ? "request" : "attached", Subject = "", Text = "",
+                PreviousSha256 = "", BoottimeNs = 0, BootId = "", DaemonNonce = 1,
             };
             var page = new AuditPage(
                 [.. Enumerable.Range(1, count).Select(i => RecordOf(request.AfterSeq + (ulong)i))],

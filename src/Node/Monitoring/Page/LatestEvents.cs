@@ -8,11 +8,14 @@ namespace Ublk.Node.Monitoring.Page;
 /// </summary>
 internal sealed class LatestEvents(Func<string, AuditRequest, Task<AuditPage>> read, TimeProvider time)
 {
-    /// <summary>How many events are kept of each node, and shown of all together.</summary>
+    /// <summary>How many events are kept of each node, and shown of all; and as many requests.</summary>
     public const int Kept = 200;
 
     // A late answer is not lost: the next call finds it.
     private static readonly TimeSpan s_patience = TimeSpan.FromMilliseconds(500);
+
+    private static readonly EventKind[] s_requests =
+        [EventKinds.Request, EventKinds.RequestFailed, EventKinds.RemoteCall, EventKinds.RemoteRefused];
 
     private Dictionary<uint, Tail> _tails = [];
 
@@ -27,16 +30,19 @@ internal sealed class LatestEvents(Func<string, AuditRequest, Task<AuditPage>> r
         })];
         await Task.WhenAll(asked).WaitAsync(s_patience, time)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        ILookup<bool, AuditRecord> newest = _tails.Values.SelectMany(tail => tail.Records)
+            .OrderByDescending(record => record.At).ThenByDescending(record => record.Seq)
+            .ToLookup(IsRequest);
         return new EventsPage(
-            [
-                .. _tails.Values.SelectMany(tail => tail.Records).OrderByDescending(record => record.At)
-                    .ThenByDescending(record => record.Seq).Take(Kept).Select(EventRow.Of),
-            ],
+            [.. newest[false].Take(Kept).Select(EventRow.Of)],
+            [.. newest[true].Take(Kept).Select(EventRow.Of)],
             [.. nodes.Where(IsMissing).Select(node => node.Name)]);
 
         bool IsMissing(NodeView node) => !node.IsReachable ||
             _tails[node.Id].Fetch is not { IsCompletedSuccessfully: true } || _tails[node.Id].HasFailed;
     }
+
+    private static bool IsRequest(AuditRecord record) => s_requests.Contains(EventKinds.Named(record.Kind));
 
     private async Task FetchAsync(string node, Tail tail)
     {
@@ -49,7 +55,13 @@ internal sealed class LatestEvents(Func<string, AuditRequest, Task<AuditPage>> r
             {
                 var request = new AuditRequest(Math.Max(known, head - Math.Min(head, Kept)));
                 AuditPage page = await read(node, request);
-                tail.Records = [.. (known == 0 ? [] : tail.Records).Concat(page.Records).TakeLast(Kept)];
+
+                // Requests are cut by themselves, so that they do not push out the known events.
+                tail.Records =
+                [
+                    .. (known == 0 ? [] : tail.Records).Concat(page.Records).GroupBy(IsRequest)
+                        .SelectMany(group => group.TakeLast(Kept)).OrderBy(record => record.Seq),
+                ];
             }
 
             tail.HasFailed = false;
@@ -71,9 +83,11 @@ internal sealed class LatestEvents(Func<string, AuditRequest, Task<AuditPage>> r
 }
 
 /// <summary>The latest events of the cluster.</summary>
-/// <param name="Events">Newest first.</param>
+/// <param name="Events">What has happened, newest first.</param>
+/// <param name="Requests">What operators and programs have asked for, newest first.</param>
 /// <param name="Missing">The nodes whose newest events may be missing.</param>
-internal sealed record EventsPage(IReadOnlyList<EventRow> Events, IReadOnlyList<string> Missing);
+internal sealed record EventsPage(
+    IReadOnlyList<EventRow> Events, IReadOnlyList<EventRow> Requests, IReadOnlyList<string> Missing);
 
 /// <summary>What the page shows of a record of an audit log.</summary>
 internal sealed record EventRow(

@@ -1,11 +1,10 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
-using Ublk.ControlPlane.Explain;
 
 namespace Ublk.Node.Monitoring.Page;
 
-/// <summary>The page's first line: whether any one node may be lost. It sums up 'qublk drill plan'.</summary>
-/// <param name="Word">yes, no or unknown.</param>
+/// <summary>The page's forecast: whether any one node may be lost. It sums up 'qublk drill plan'.</summary>
+/// <param name="Word">yes, takeover (yes, but an operator must act), no or unknown.</param>
 /// <param name="Because">The reason in a clause; null for yes.</param>
 /// <param name="Remarks">What else an operator should know, in sentences.</param>
 internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<string> Remarks)
@@ -30,23 +29,18 @@ internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<st
         [
             .. plan.Losses.Select(loss => new NodeLoss(
                 loss.Node, loss.Volumes.Count(WouldStop),
+                loss.Volumes.Count(fate => fate.NeedsTakeover == true),
                 loss.Volumes.Count(fate => fate.Outcome == WhatIfOutcome.FailsOver), loss.KeepsMetadata)),
         ];
         if (plan.IsSafe)
         {
-            // Nothing would stop, but the lost node may hold the only copy of a volume that nobody uses now.
-            var stranded = fates.Where(one => one.Fate.Text == VolumeImpact.CannotAttach).ToArray();
-            string[] remarks = [Comfort(fates), .. Caveats(nodes, fates)];
-            string? why = stranded.Length == 0 ? null :
-                $"{Volumes([.. Names(stranded.Select(one => one.Fate.Volume))], "detached ")} could not be " +
-                $"attached without {AnyOf(Names(stranded.Select(one => one.Node)))}";
-            return new LossAnswer(why is null ? "yes" : "no", why, remarks) { Nodes = nodes };
+            return OfSafePlan(nodes, fates) with { Nodes = nodes };
         }
 
         // One risk for each volume, and first those that need no further loss.
         IGrouping<string, (string Node, VolumeFateView Fate)>[] stops =
         [
-            .. fates.Where(one => one.Fate.Outcome == WhatIfOutcome.Stops)
+            .. fates.Where(one => one.Fate.IsUnsafe())
                 .GroupBy(one => one.Fate.Volume, StringComparer.Ordinal)
                 .OrderBy(volume => WouldStop(volume.First().Fate))
                 .ThenBy(volume => volume.Key, StringComparer.Ordinal),
@@ -71,8 +65,30 @@ internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<st
             advice is { Length: > 0 } ? [$"{char.ToUpperInvariant(advice[0])}{advice[1..]}"] : []);
     }
 
-    private static bool WouldStop(VolumeFateView fate) => fate.Outcome == WhatIfOutcome.Stops &&
-        !fate.Text.StartsWith(VolumeImpact.StandsStill, StringComparison.Ordinal);
+    private static LossAnswer OfSafePlan(NodeLoss[] nodes, (string Node, VolumeFateView Fate)[] fates)
+    {
+        string[] takeovers = VolumesWhere(fates, fate => fate.NeedsTakeover == true);
+        string[] remarks = [Comfort(fates, takeovers.Length), .. Caveats(nodes, fates)];
+
+        // Nothing would stop, but the lost node may hold the only copy of a volume that nobody uses now.
+        if (VolumesWhere(fates, fate => fate.CanAttach == false) is [_, ..] stranded)
+        {
+            string needed = AnyOf(fates.Where(one => one.Fate.CanAttach == false).Select(one => one.Node));
+            return new LossAnswer(
+                "no", $"{Volumes(stranded, "detached ")} could not be attached without {needed}", remarks);
+        }
+
+        if (fates.Any(one => one.Fate is { Outcome: WhatIfOutcome.Detached, CanAttach: null }))
+        {
+            return new LossAnswer("unknown", "the metadata leader runs an older release",
+                ["See 'qublk drill plan' for the detached volumes."]);
+        }
+
+        return takeovers.Length == 0 ? new LossAnswer("yes", null, remarks)
+            : new LossAnswer("takeover", $"{Volumes(takeovers)} would need a takeover", remarks);
+    }
+
+    private static bool WouldStop(VolumeFateView fate) => fate.IsUnsafe() && fate.HasStopped != true;
 
     private static LossRisk RiskOf(IEnumerable<(string Node, VolumeFateView Fate)> losses)
     {
@@ -83,10 +99,18 @@ internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<st
                 (others.Length == 0 ? "" : $" It also stops without {AnyOf(others)}."));
     }
 
-    private static string Comfort((string Node, VolumeFateView Fate)[] fates) =>
-        fates.Max(one => one.Fate.PauseSeconds) is { } seconds
+    private static string Comfort((string Node, VolumeFateView Fate)[] fates, int takeovers)
+    {
+        if (takeovers > 0)
+        {
+            return "If its host is lost, a volume with manual failover waits until an operator attaches it " +
+                "to another node. It keeps every acknowledged write.";
+        }
+
+        return fates.Max(one => one.Fate.PauseSeconds) is { } seconds
             ? $"Every attached volume would stay writable, or fail over by itself in about {seconds} s."
             : "No volume is attached, so none would stop.";
+    }
 
     private static IEnumerable<string> Caveats(NodeLoss[] nodes, (string Node, VolumeFateView Fate)[] fates)
     {
@@ -97,31 +121,32 @@ internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<st
                 "attached, moved or created.";
         }
 
-        string[] alone =
-            [.. Names(fates.Where(one => one.Fate.IsAlone == true).Select(one => one.Fate.Volume))];
+        string[] alone = VolumesWhere(fates, fate => fate.IsAlone == true);
         if (alone.Length > 0)
         {
             yield return $"A loss could leave {Volumes(alone)} with one replica until the node is back.";
         }
 
-        string[] slower =
-            [.. Names(
-                fates.Where(one => one.Fate.Text == VolumeImpact.Slower).Select(one => one.Fate.Volume))];
+        string[] slower = VolumesWhere(fates, fate => fate.IsSlower == true);
         if (slower.Length > 0)
         {
             yield return $"Until a resync ends, a loss could slow down the writes of {Volumes(slower)}.";
         }
     }
 
-    private static IEnumerable<string> Names(IEnumerable<string> names) =>
-        names.Distinct(StringComparer.Ordinal);
+    private static string[] VolumesWhere(
+        (string Node, VolumeFateView Fate)[] fates, Func<VolumeFateView, bool> isMeant) =>
+    [
+        .. fates.Select(one => one.Fate).Where(isMeant).Select(fate => fate.Volume)
+            .Distinct(StringComparer.Ordinal),
+    ];
 
     private static string Volumes(string[] names, string kind = "") =>
         names.Length == 1 ? $"{kind}volume {names[0]}" : $"{names.Length} {kind}volumes";
 
     private static string AnyOf(IEnumerable<string> nodes)
     {
-        string[] names = [.. nodes];
+        string[] names = [.. nodes.Distinct(StringComparer.Ordinal)];
         return names.Length <= ShownNames ? $"node {Phrase.Or(names)}" : $"one of {names.Length} nodes";
     }
 }
@@ -133,6 +158,7 @@ internal sealed record LossRisk(string Volume, string? Command, string Text);
 
 /// <summary>What the loss of one node would do.</summary>
 /// <param name="Stops">How many volumes that are served now would stop.</param>
+/// <param name="NeedsTakeover">How many would wait until an operator takes them over.</param>
 /// <param name="FailsOver">How many would move to another node by themselves.</param>
 /// <param name="KeepsMetadata">Whether the metadata would keep its majority.</param>
-internal sealed record NodeLoss(string Node, int Stops, int FailsOver, bool KeepsMetadata);
+internal sealed record NodeLoss(string Node, int Stops, int NeedsTakeover, int FailsOver, bool KeepsMetadata);

@@ -31,7 +31,8 @@ internal static class PageRoutes
             new("/page/{file}", context => PageAssets.WriteAsync(context, PartOf(context, "file"))),
             new("/data/answer", context => WriteAnswerAsync(context, service)),
             new("/data/cluster", context => WriteAsync(
-                context, service.ClusterAsync(FilterOf(context), RowsOf(context)), json.ClusterPage)),
+                context, service.ClusterAsync(FilterOf(context), RowsOf(context), OrderOf(context)),
+                json.ClusterPage)),
             new("/data/load", context => WriteAsync(
                 context, service.PlotAsync($"{context.Request.Query["volume"]}"), json.Plot)),
             new("/data/events", context => WriteAsync(context, service.EventsAsync(), json.EventsPage)),
@@ -45,6 +46,9 @@ internal static class PageRoutes
     private static string FilterOf(HttpContext context) =>
         $"{context.Request.Query["filter"]}" is { Length: <= LongestFilter } filter ? filter
         : throw new CommandException(ExitCode.Usage, $"a filter has at most {LongestFilter} characters");
+
+    private static VolumeOrder OrderOf(HttpContext context) =>
+        VolumeOrder.Parse($"{context.Request.Query["sort"]}");
 
     private static int RowsOf(HttpContext context)
     {

@@ -1,6 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
 
 namespace Ublk.Node.Monitoring.Page;
@@ -10,77 +11,107 @@ namespace Ublk.Node.Monitoring.Page;
 /// </summary>
 internal sealed class StatusPageModel
 {
-    private readonly HashSet<string> _names;
-    private readonly Explanation[] _rows;
+    private const int ShownSnapshots = 10;
+
+    private readonly ObservedCluster _observed;
+    private readonly Dictionary<string, VolumeRecord> _records = new(StringComparer.Ordinal);
+    private readonly VolumeRow[] _rows;
     private readonly ClusterPage _common;
 
     public StatusPageModel(ObservedCluster observed, ClusterView view)
     {
-        _rows =
-        [
-            .. observed.State.Volumes.Zip(view.Volumes, (record, volume) =>
-                new Explanation(volume, VolumeExplainer.Explain(observed.FactsOf(record, volume))))
-                .OrderBy(RankOf),
-        ];
-        _names = view.Volumes.Select(volume => volume.Name).ToHashSet(StringComparer.Ordinal);
+        _observed = observed;
+        List<VolumeRow> rows = [];
+        foreach ((VolumeRecord record, VolumeView volume) in observed.State.Volumes.Zip(view.Volumes))
+        {
+            _records[volume.Name] = record;
+            rows.Add(new VolumeRow(volume, VolumeExplainer.Explain(observed.FactsOf(record, volume))));
+        }
+
+        _rows = [.. rows.OrderBy(row => row.Rank())];
         _common = new ClusterPage
         {
             Cluster = view with
             {
                 Volumes = [], Jobs = [.. view.Jobs.Where(job => job.Stage == JobStage.Running)],
             },
-            Health = _rows.CountBy(row => row.Volume.Health, StringComparer.Ordinal)
-                .ToDictionary(StringComparer.Ordinal),
-            Troubled = _rows.Count(IsTroubled),
+            Health = CountBy(row => row.Volume.Health),
+            Backups = CountBy(row => row.Backup),
+            Critical = _rows.Count(row => row.Problem?.Severity == Severity.Critical),
+            Troubled = _rows.Count(row => row.Problem is not null),
+            Problems =
+                [.. _rows.Select(row => row.Problem).OfType<VolumeProblem>().Distinct().Select(GroupOf)],
+            SizeBytes = _rows.Sum(row => row.Volume.SizeBytes),
+            UsedBytes = _rows.Sum(row => row.UsedBytes ?? 0),
+            Unmeasured = _rows.Count(row => row.UsedBytes is null),
         };
     }
 
     public IReadOnlyList<NodeView> Nodes => _common.Cluster!.Nodes;
 
-    public bool Has(string volume) => _names.Contains(volume);
+    public bool Has(string volume) => _records.ContainsKey(volume);
 
-    /// <summary>The cluster with some of its volumes, trouble first.</summary>
+    /// <summary>The cluster with some of its volumes.</summary>
     /// <param name="filter">
     /// Words that must all match. A word matches a part of a volume's name, its health, the code of a
-    /// finding, or a replica's stage; node:NAME matches the volumes that this node stores or serves, and
-    /// KEY=VALUE those with this label.
+    /// finding, or a replica's stage; node:NAME matches the volumes that this node stores or serves,
+    /// backup:STATE those whose backups are in that state, and KEY=VALUE those with this label.
     /// </param>
     /// <param name="limit">How many volumes at most.</param>
-    public ClusterPage Select(string filter, int limit)
+    public ClusterPage Select(string filter, int limit, VolumeOrder order = default)
     {
         string[] words = filter.ToLowerInvariant().Split(' ', StringSplitOptions.RemoveEmptyEntries);
-        Explanation[] found = [.. _rows.Where(row => words.All(word => Matches(row, word)))];
-        return _common with { Matching = found.Length, Volumes = [.. found.Take(limit)] };
+        VolumeRow[] found = [.. _rows.Where(row => words.All(word => Matches(row, word)))];
+        return _common with
+        {
+            Matching = found.Length,
+            Volumes = [.. order.Sort(found).Take(limit).Select(WithSnapshots)],
+        };
     }
 
-    private static bool IsTroubled(Explanation row) =>
-        row.Findings[0].Severity is Severity.Critical or Severity.Warning;
+    private Dictionary<string, int> CountBy(Func<VolumeRow, string> word) =>
+        _rows.CountBy(word, StringComparer.Ordinal).ToDictionary(StringComparer.Ordinal);
 
-    // A resync comes before other warnings, so that its progress is on the screen. Notes change no order.
-    private static int RankOf(Explanation row)
+    // It counts what the problem's link finds, so also the volumes that have a worse problem besides.
+    private ProblemGroup GroupOf(VolumeProblem problem)
     {
-        if (row.Findings[0].Severity == Severity.Critical)
-        {
-            return 0;
-        }
-
-        if (row.Volume.Replicas.Any(replica => replica.MissingRegions > 0))
-        {
-            return 1;
-        }
-
-        if (row.Volume.Health is VolumeHealth.Degraded or VolumeHealth.Suspended or VolumeHealth.Unknown)
-        {
-            return 2;
-        }
-
-        return IsTroubled(row) ? 3 : 4;
+        VolumeRow[] rows =
+            Array.FindAll(_rows, row => row.Problem is not null && HasState(row, problem.Filter));
+        return new ProblemGroup(problem, rows.Length, rows[0].Volume.Name);
     }
 
-    private static bool Matches(Explanation row, string word) => word.Split(':', 2) is ["node", string node]
+    private VolumeRow WithSnapshots(VolumeRow row)
+    {
+        VolumeRecord volume = _records[row.Volume.Name];
+        return row with
+        {
+            Snapshots =
+            [
+                .. volume.Snapshots.TakeLast(ShownSnapshots).Reverse().Select(one => new SnapshotRow(
+                    one.Name, one.TakenAt, one.IsScheduled, StateOf(volume, one))),
+            ],
+        };
+    }
+
+    private SnapshotState StateOf(VolumeRecord volume, SnapshotRecord snapshot)
+    {
+        if (!snapshot.CopiesIn(_observed.State).Any())
+        {
+            return SnapshotState.Lost;
+        }
+
+        return snapshot.IsSafe(_observed.State, volume, _observed.ReachesDiskOf)
+            ? SnapshotState.Safe : SnapshotState.AtRisk;
+    }
+
+    private static bool HasState(VolumeRow row, string word) => row.Volume.Health == word ||
+        row.Findings.Any(finding => finding.Code == word) ||
+        (word.StartsWith(VolumeRow.BackupPrefix, StringComparison.Ordinal) &&
+            word[VolumeRow.BackupPrefix.Length..] == row.Backup);
+
+    private static bool Matches(VolumeRow row, string word) => word.Split(':', 2) is ["node", string node]
         ? row.Volume.Attachment?.Node == node || row.Volume.Replicas.Any(replica => replica.Node == node)
-        : row.Volume.Name.Contains(word, StringComparison.Ordinal) || row.Volume.Health == word ||
-            row.Findings.Any(finding => finding.Code == word) ||
+        : row.Volume.Name.Contains(word, StringComparison.Ordinal) || HasState(row, word) ||
             ClaimLabels.ClaimOf(row.Volume.Labels)?.Contains(word, StringComparison.Ordinal) == true ||
             row.Volume.Labels?.Any(label =>
                 word.Equals($"{label.Key}={label.Value}", StringComparison.OrdinalIgnoreCase)) == true ||
@@ -99,12 +130,34 @@ internal sealed record ClusterPage
     /// <summary>How many volumes have each health.</summary>
     public IReadOnlyDictionary<string, int>? Health { get; init; }
 
-    /// <summary>How many volumes have a warning or a critical finding.</summary>
+    /// <summary>How many volumes have each state of their backups.</summary>
+    public IReadOnlyDictionary<string, int>? Backups { get; init; }
+
+    /// <summary>How many volumes have a problem.</summary>
     public int Troubled { get; init; }
+
+    /// <summary>How many of those have a critical one.</summary>
+    public int Critical { get; init; }
+
+    /// <summary>Each problem that is the worst of some volume, critical ones first.</summary>
+    public IReadOnlyList<ProblemGroup> Problems { get; init; } = [];
+
+    /// <summary>The size of all volumes.</summary>
+    public long SizeBytes { get; init; }
+
+    /// <summary>The space that their data takes, counting one replica of each.</summary>
+    public long UsedBytes { get; init; }
+
+    /// <summary>How many volumes that sum leaves out, because their space is unknown.</summary>
+    public int Unmeasured { get; init; }
 
     /// <summary>How many volumes match the filter.</summary>
     public int Matching { get; init; }
 
     /// <summary>The first of those.</summary>
-    public IReadOnlyList<Explanation> Volumes { get; init; } = [];
+    public IReadOnlyList<VolumeRow> Volumes { get; init; } = [];
 }
+
+/// <summary>The volumes that have one problem.</summary>
+/// <param name="First">The name of the first of them.</param>
+internal sealed record ProblemGroup(VolumeProblem Problem, int Count, string First);

@@ -41,11 +41,11 @@ internal sealed class StatusPageService
     public (Task<LossAnswer> Reading, TimeSpan Age) Answer() => _answer.Join();
 
     /// <inheritdoc cref="StatusPageModel.Select"/>
-    public async Task<ClusterPage> ClusterAsync(string filter, int limit)
+    public async Task<ClusterPage> ClusterAsync(string filter, int limit, VolumeOrder order = default)
     {
         try
         {
-            return (await CurrentAsync()).Select(filter, limit);
+            return (await CurrentAsync()).Select(filter, limit, order);
         }
         catch (CommandException absent) when (absent.Code is ExitCode.NotFound or ExitCode.Busy)
         {

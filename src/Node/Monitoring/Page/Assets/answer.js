@@ -1,12 +1,17 @@
-// The first line, and what the page says about its own connection.
+// The forecast, and what the page says about its own connection.
 import { h } from './dom.js';
 import { ageMs } from './feed.js';
 import { count, time } from './format.js';
-import { button, command, icon, names, prose, status } from './parts.js';
+import { button, command, icon, prose, status } from './parts.js';
 
 // An answer is at most 1.5 s old when it is fetched, and is fetched every 2 s.
 const freshMs = 10000;
-const tones = { yes: 'good', no: 'critical', unknown: 'unknown' };
+
+// A forecast is never red: nothing of it has happened.
+const verdicts = {
+  yes: ['good', 'yes'], takeover: ['note', 'yes', 'but'], no: ['warning', 'no', 'because'],
+  unknown: ['unknown', 'unknown', 'because'],
+};
 
 /** Why the page has no current view of the cluster, as a clause; null if it has one. */
 export function lossOfContact({ cluster, answer }) {
@@ -26,26 +31,24 @@ export function currentAnswer(feeds, lastLoss) {
   return lost ? unknown(lost)
     : !data ? unknown(null)
     : ageMs(asOf) > freshMs ? unknown('the last answer is too old')
-    : data.word === 'yes' && lastLoss && asOf.steady < lastLoss.at.steady
+    : ['yes', 'takeover'].includes(data.word) && lastLoss && asOf.steady < lastLoss.at.steady
       ? unknown(`node ${lastLoss.node} has just stopped answering`) : data;
 }
 
-export function answerView({ word, because, remarks, risks, stopping }, nodes, { showsAllRisks }) {
-  const silent = word === 'unknown' ? [] : nodes.filter(node => !node.isReachable).map(node => node.name);
-  const isFirst = word === 'unknown' && !because;
-  return h('div', { class: `answer ${tones[word]}` },
-    icon(tones[word]),
-    h('div', {},
-      h('div', { 'aria-live': 'polite' }, h('h1', {}, 'Any one node may be lost: ',
-        h('strong', {}, isFirst ? 'checking…' : word), because && h('span', {}, `, because ${because}`))),
-      silent.length > 0 && h('p', { key: 'silent' }, h('b', {}, prose(`no answer from ${names(silent)}`))),
-      risks.length > 0 && h('ul', {}, risks.slice(0, showsAllRisks ? Infinity : 1).map(
-        risk => h('li', { key: risk.volume }, h('p', {}, prose(risk.text)), command(risk.command)))),
-      showsAllRisks && stopping > risks.length && h('p', { key: 'rest' },
-        prose(`'qublk drill plan' lists ${count(stopping - risks.length, 'more volume')}`)),
-      remarks.map(remark => h('p', { class: 'dim' }, prose(remark))),
-      risks.length > 1 && button('risks', '', { class: 'link', 'aria-expanded': `${showsAllRisks}` },
-        showsAllRisks ? 'Show less' : `${count(stopping - 1, 'more volume')} at risk`)));
+export function answerView({ word, because, remarks, risks, stopping }, { showsAllRisks }) {
+  const [tone, verdict, conjunction] = verdicts[word] ?? verdicts.unknown;
+  return [
+    h('h2', { class: tone }, icon(tone), ' Any one node may be lost: ',
+      h('strong', {}, word === 'unknown' && !because ? 'checking…' : verdict),
+      because && h('span', {}, `, ${conjunction} ${because}`)),
+    showsAllRisks && risks.length > 0 && h('ul', {}, risks.map(
+      risk => h('li', { key: risk.volume }, h('p', {}, prose(risk.text)), command(risk.command)))),
+    showsAllRisks && stopping > risks.length && h('p', { key: 'rest' },
+      prose(`'qublk drill plan' lists ${count(stopping - risks.length, 'more volume')}`)),
+    remarks.map(remark => h('p', { class: 'dim' }, prose(remark))),
+    risks.length > 0 && button('risks', '', { class: 'link', 'aria-expanded': `${showsAllRisks}` },
+      showsAllRisks ? 'Show less' : 'Show why'),
+  ];
 }
 
 export function sourceView(feeds) {

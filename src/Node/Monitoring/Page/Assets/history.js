@@ -1,10 +1,11 @@
-// What has happened: events and drills.
+// What has happened: events, drills and requests.
 import { h } from './dom.js';
-import { time } from './format.js';
+import { sentence, time } from './format.js';
 import { button, command, empty, names, status, trouble } from './parts.js';
 
 const firstEvents = 10;
 const firstDrills = 5;
+const firstRequests = 5;
 const verdictTones = { pass: 'good', fail: 'critical', inconclusive: 'warning' };
 
 function missing(nodes, what) {
@@ -26,13 +27,34 @@ export function eventsView(feed, { showsAllEvents, onlySevere }) {
     events.length === 0 ? empty(h('p', {}, 'None among the latest events. For older ones:'),
       command('qublk events --since 7d'))
       : h('ol', { class: 'card rows events' }, events.slice(0, showsAllEvents ? Infinity : firstEvents).map(
-        event => h('li', { key: `${event.node} ${event.seq}` },
-          h('time', { class: 'dim', datetime: new Date(event.at).toISOString() }, time(event.at)),
-          status(event.severity, event.severity), h('span', { class: 'dim' }, event.node),
-          h('p', {}, event.text, event.by && h('span', { class: 'dim' }, ` (by ${event.by})`))))),
+        event => record(event, status(event.severity, event.severity), sentence(event.text),
+          event.by && h('span', { class: 'dim' }, ` (by ${event.by})`)))),
     h('p', { key: 'foot', class: 'aside' }, missing(feed.data.missing, 'Events'),
       toggle('events', showsAllEvents, events.length, firstEvents)),
   ];
+}
+
+export function requestsView(feed, { showsAllRequests }) {
+  if (!feed.data) {
+    return trouble(feed);
+  }
+
+  const { requests } = feed.data;
+  return [
+    trouble(feed),
+    requests.length === 0 ? empty(h('p', {}, 'None among the latest records. For older ones:'),
+      command('qublk events --since 7d'))
+      : h('ol', { class: 'card rows events' }, requests.slice(0, showsAllRequests ? Infinity : firstRequests)
+        .map(request => record(request, h('span', {}, request.by), h('code', {}, request.text)))),
+    h('p', { key: 'foot', class: 'aside' }, missing(feed.data.missing, 'Requests'),
+      toggle('requests', showsAllRequests, requests.length, firstRequests)),
+  ];
+}
+
+function record({ node, seq, at }, label, ...text) {
+  return h('li', { key: `${node} ${seq}` },
+    h('time', { class: 'dim', datetime: new Date(at).toISOString() }, time(at)), label,
+    h('span', { class: 'dim' }, node), h('p', {}, text));
 }
 
 export function drillsView(feed, { showsAllDrills }) {

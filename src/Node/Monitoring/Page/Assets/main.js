@@ -2,28 +2,32 @@
 import { answerView, currentAnswer, lossOfContact, noticeView, sourceView } from './answer.js';
 import { h, show } from './dom.js';
 import { Feed, moment } from './feed.js';
-import { drillsView, eventsView } from './history.js';
-import { nodeCounts, nodesView } from './nodes.js';
+import { healthView } from './health.js';
+import { drillsView, eventsView, requestsView } from './history.js';
+import { capacityView, nodeCounts, nodesView } from './nodes.js';
 import { nearest, plotsView, windowOf } from './plots.js';
-import { firstRows, mostRows, volumeCounts, volumesView } from './volumes.js';
+import { firstRows, mostRows, orders, volumeCounts, volumesView } from './volumes.js';
 
 const byId = id => document.getElementById(id);
 
-// The filter and the plotted volume are in the address, so that a view can be reloaded and passed on.
+// The filter, the order and the plotted volume are in the address, so that a view can be passed on.
 const address = new URLSearchParams(location.search);
 const view = {
   filter: address.get('filter')?.slice(0, 200) ?? '', plotted: address.get('plot') ?? '', rows: firstRows,
+  sort: orders.find(order => order === address.get('sort')) ?? 'health',
   opened: new Set(), minutes: 60, cursorMs: null, onlySevere: false,
   showsAllRisks: false, showsAllNodes: false, showsAllEvents: false, showsAllDrills: false,
+  showsAllProblems: false, showsAllRequests: false,
 };
 
 let answering = new Set();
 let lastLoss = null;
 
 const feeds = {
-  answer: new Feed({ path: () => 'data/answer', pauseMs: () => 2000, changed: showAnswer }),
+  answer: new Feed({ path: () => 'data/answer', pauseMs: () => 2000, changed: showOverview }),
   cluster: new Feed({
-    path: () => `data/cluster?${new URLSearchParams({ filter: view.filter, rows: view.rows })}`,
+    path: () =>
+      `data/cluster?${new URLSearchParams({ filter: view.filter, rows: view.rows, sort: view.sort })}`,
     pauseMs: () => isMoving() ? 1000 : 2000,
     changed: takeCluster,
   }),
@@ -51,19 +55,21 @@ function takeCluster() {
   }
 
   byId('cluster').hidden = byId('links').hidden = !cluster;
-  showAnswer();
+  showOverview();
   showVolumes();
 }
 
-function showAnswer() {
+function showOverview() {
   const answer = currentAnswer(feeds, lastLoss);
   const cluster = feeds.cluster.data?.cluster;
   document.title = cluster ? `qublk status, node ${cluster.node}` : 'qublk status';
-  show(byId('answer'), answerView(answer, cluster?.nodes ?? [], view));
+  show(byId('health'), healthView(feeds.cluster.data, lossOfContact(feeds), view));
+  show(byId('answer'), answerView(answer, view));
   show(byId('source'), sourceView(feeds));
   show(byId('notice'), noticeView(feeds));
   byId('cluster').classList.toggle('stale', lossOfContact(feeds) !== null);
   if (cluster) {
+    show(byId('capacity'), capacityView(feeds.cluster.data));
     show(byId('node-counts'), nodeCounts(cluster));
     show(byId('node-list'), nodesView(cluster, answer, view));
   }
@@ -92,6 +98,7 @@ function showPlots() {
 
 function showEvents() {
   show(byId('event-list'), eventsView(feeds.events, view));
+  show(byId('request-list'), requestsView(feeds.events, view));
 }
 
 function showDrills() {
@@ -99,8 +106,9 @@ function showDrills() {
 }
 
 function remember() {
-  const query =
-    new URLSearchParams([['filter', view.filter], ['plot', view.plotted]].filter(([, text]) => text));
+  const query = new URLSearchParams([
+    ['filter', view.filter], ['sort', view.sort !== 'health' && view.sort], ['plot', view.plotted],
+  ].filter(([, text]) => text));
   history.replaceState(null, '', `${location.pathname}${`${query}` && `?${query}`}`);
 }
 
@@ -132,6 +140,24 @@ const actions = {
       byId('volumes-title').focus();
     }
   },
+  sort(order) {
+    view.sort = order;
+    remember();
+    feeds.cluster.start();
+  },
+  async copy(line, button) {
+    // The selection shows what was copied, and is left for Ctrl+C if the browser refuses the clipboard.
+    getSelection().selectAllChildren(button.previousSibling);
+    await navigator.clipboard?.writeText(line).catch(() => {});
+  },
+  problems() {
+    view.showsAllProblems = !view.showsAllProblems;
+    showOverview();
+  },
+  requests() {
+    view.showsAllRequests = !view.showsAllRequests;
+    showEvents();
+  },
   rows() {
     view.rows = Math.min(mostRows, view.rows * 2);
     feeds.cluster.start();
@@ -148,11 +174,11 @@ const actions = {
   },
   risks() {
     view.showsAllRisks = !view.showsAllRisks;
-    showAnswer();
+    showOverview();
   },
   nodes() {
     view.showsAllNodes = !view.showsAllNodes;
-    showAnswer();
+    showOverview();
   },
   events() {
     view.showsAllEvents = !view.showsAllEvents;
@@ -204,12 +230,12 @@ function followVisibility() {
     feeds.answer.start();
     feeds.cluster.start();
   }
-  showAnswer();
+  showOverview();
 }
 
 document.addEventListener('visibilitychange', followVisibility);
 byId('filter').value = view.filter;
 
 // An answer also grows old while no reply arrives.
-setInterval(() => document.hidden || showAnswer(), 1000);
+setInterval(() => document.hidden || showOverview(), 1000);
 followVisibility();

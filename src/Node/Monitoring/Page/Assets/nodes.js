@@ -1,18 +1,21 @@
 import { h } from './dom.js';
 import { bytes, count, time } from './format.js';
-import { button, icon, prose, status } from './parts.js';
+import { button, icon, names, prose, status } from './parts.js';
 
 // With more nodes than this, those without trouble shrink to tiles.
 const mostCards = 8;
 const soonMs = 14 * 86400e3;
 
+export const noAnswer = 'does not answer';
+
 /** The disks of a node that has more than its data directory. */
 const addedDisks = ({ disks }) => (disks?.some(disk => disk.name !== 'data') ? disks : []);
 
 /** What is wrong with a node, most severe first. The limits are those of the volumes' findings. */
-function troublesOf(node) {
+export function troublesOf(node) {
   return [
-    !node.isReachable && ['critical', 'does not answer'],
+    !node.isReachable && ['critical', noAnswer],
+    node.unreached && ['warning', `no link to ${names(node.unreached)}`],
     node.freeBytes < node.totalBytes / 10 && ['warning', 'disk nearly full'],
     node.diskProblem && ['warning', 'disk takes no new files'],
     ...addedDisks(node).filter(disk => disk.problem || disk.freeBytes < disk.totalBytes / 10)
@@ -32,6 +35,23 @@ export function nodeCounts({ nodes, leader }) {
     status('good', `${nodes.length - silent} up`),
     silent > 0 && status('critical', `${silent} not answering`),
     !leader && status('warning', 'no metadata leader'),
+  ];
+}
+
+/** Counts only the disks of nodes that answer, and says so. */
+export function capacityView({ cluster, sizeBytes, usedBytes, unmeasured }) {
+  const stores = cluster.nodes.filter(node => !node.isWitness);
+  const silent = stores.filter(node => !node.isReachable).map(node => node.name);
+  const sum = key => stores.reduce((total, node) => total + (node[key] ?? 0), 0);
+  const [total, free] = [sum('totalBytes'), sum('freeBytes')];
+  return [
+    h('h2', {}, 'Disks: ',
+      total > 0 ? [h('strong', {}, `${bytes(free)} free`), ` of ${bytes(total)}`] : 'unknown'),
+    total > 0 && h('progress', { max: total, value: total - free, 'aria-label': 'Used space of all disks' }),
+    h('p', { class: 'dim' },
+      sizeBytes > 0 && `Volumes use ${unmeasured > 0 ? 'at least ' : ''}${bytes(usedBytes)} of their ` +
+        `${bytes(sizeBytes)}. All replicas may grow by ${bytes(sum('promisedBytes'))}. `,
+      silent.length > 0 && `The disks of ${names(silent)} are not counted.`),
   ];
 }
 
@@ -91,6 +111,8 @@ function lossText(loss) {
 
   const effects = [
     loss.stops > 0 && `${count(loss.stops, 'volume')} ${loss.stops === 1 ? 'stops' : 'stop'}`,
+    loss.needsTakeover > 0 &&
+      `${count(loss.needsTakeover, 'volume')} ${loss.needsTakeover === 1 ? 'needs' : 'need'} a takeover`,
     loss.failsOver > 0 &&
       `${count(loss.failsOver, 'volume')} ${loss.failsOver === 1 ? 'fails' : 'fail'} over`,
     !loss.keepsMetadata && 'no metadata majority',

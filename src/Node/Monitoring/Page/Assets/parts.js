@@ -25,7 +25,14 @@ export function status(tone, text) {
 }
 
 export function command(line, runOn) {
-  return line && h('p', { class: 'command' }, h('code', {}, line), runOn && ` on node ${runOn}`);
+  return line && h('p', { class: 'command' }, h('code', {}, line),
+    button('copy', line, { class: 'copy', 'aria-label': `Copy: ${line}` }, 'Copy'),
+    runOn && ` on node ${runOn}`);
+}
+
+/** A word of a command, quoted for the shell if it needs that. */
+export function shellWord(text) {
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 /** Text of the daemon, which puts commands in single quotes. */
