@@ -12,12 +12,13 @@ internal static class ServingProcess
 
     /// <summary>
     /// Protects the process from paging and the OOM killer, either of which could deadlock write-back to its
-    /// devices. Also selects short GC pauses.
+    /// devices. Also selects short GC pauses, and keeps freed memory from staying locked.
     /// </summary>
     /// <returns>Whether all protections are in place.</returns>
     public static bool Protect()
     {
         GCSettings.LatencyMode = GCLatencyMode.SustainedLowLatency;
+        ProcessSetup.ReleaseLargeBlocks();
         bool isProtected = ProcessSetup.TrySetOomScore(OomScore);
         int locked = ProcessSetup.LockMemory();
         return isProtected && locked >= 0 && ProcessSetup.IsIoFlusher;

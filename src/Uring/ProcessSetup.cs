@@ -35,6 +35,17 @@ public static unsafe class ProcessSetup
     public static int LockMemory() =>
         Libc.Result(Libc.LockAll(LockCurrent | LockFuture | LockOnFault));
 
+    /// <summary>
+    /// Makes the C library return each large block to the kernel when it is freed. By default it raises that
+    /// limit with every such block, and each of its arenas, eight for a processor, then keeps megabytes.
+    /// </summary>
+    public static void ReleaseLargeBlocks()
+    {
+        // Setting the default value turns the adjustment off (mallopt(3)).
+        const int MmapThreshold = -3, DefaultBytes = 128 << 10;
+        _ = Libc.SetAllocatorOption(MmapThreshold, DefaultBytes);
+    }
+
     /// <summary>Lowers the process's out-of-memory score; false without permission.</summary>
     /// <param name="score">−1000 (never) to 1000.</param>
     public static bool TrySetOomScore(int score)

@@ -83,7 +83,8 @@ internal sealed class VolumeRestore(IFrozenImage snapshot, IRestoredVolume volum
     public async Task<IReadOnlyList<ByteRange>> DamageInAsync(IFrozenImage replica, CancellationToken ended)
     {
         List<ByteRange> damaged = [];
-        byte[] found = new byte[IFrozenImage.MaxReadBytes];
+        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(IFrozenImage.MaxReadBytes);
+        Memory<byte> found = lent.Memory[..IFrozenImage.MaxReadBytes];
         IReadOnlyList<ByteRange> data = await replica.DataAsync(ended);
         foreach (ByteRange piece in
             DataRanges.Pieces(DataRanges.Union(data, await snapshot.DataAsync(ended)), found.Length))
@@ -97,8 +98,8 @@ internal sealed class VolumeRestore(IFrozenImage snapshot, IRestoredVolume volum
         {
             try
             {
-                await replica.ReadAsync(piece.OffsetBytes, found.AsMemory(0, wanted.Length), ended);
-                damaged.AddRange(DataRanges.Differences(wanted.Span, found.AsSpan(0, wanted.Length))
+                await replica.ReadAsync(piece.OffsetBytes, found[..wanted.Length], ended);
+                damaged.AddRange(DataRanges.Differences(wanted.Span, found.Span[..wanted.Length])
                     .Select(run => new ByteRange(piece.OffsetBytes + run.Start, run.Length)));
             }
             catch (Exception unreadable) when (ExitCodes.Of(unreadable) == ExitCode.Failure)

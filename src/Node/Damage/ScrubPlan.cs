@@ -1,3 +1,4 @@
+using System.Buffers;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -154,10 +155,10 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
             _volume.Attachment!.Node, SnapshotRpcs.Position, new(new(_volume.Name, _volume.Id), false),
             ended);
         await using RemoteReading cut = await cluster.CutAsync(_volume, replica, point, ended);
-        byte[] buffer = new byte[Math.Min(IFrozenImage.MaxReadBytes, cut.SizeBytes)];
-        foreach (ByteRange piece in DataRanges.Pieces(await cut.DataAsync(ended), buffer.Length))
+        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(IFrozenImage.MaxReadBytes);
+        foreach (ByteRange piece in DataRanges.Pieces(await cut.DataAsync(ended), IFrozenImage.MaxReadBytes))
         {
-            await cut.ReadAsync(piece.OffsetBytes, buffer.AsMemory(0, (int)piece.LengthBytes), ended);
+            await cut.ReadAsync(piece.OffsetBytes, lent.Memory[..(int)piece.LengthBytes], ended);
         }
 
         await cluster.ReportDamageAsync(_volume, [], _volume.ImageDamage());

@@ -1,3 +1,4 @@
+using System.Buffers;
 using Ublk.Replication.Pacing;
 
 namespace Ublk.Replication.Snapshots;
@@ -13,10 +14,10 @@ public static class ImageReading
         this IFrozenImage image, IEnumerable<ByteRange> ranges, Use use, BackgroundPace pace,
         CancellationToken cancellationToken)
     {
-        byte[] buffer = new byte[IFrozenImage.MaxReadBytes];
-        foreach (ByteRange piece in DataRanges.Pieces(ranges, buffer.Length))
+        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(IFrozenImage.MaxReadBytes);
+        foreach (ByteRange piece in DataRanges.Pieces(ranges, IFrozenImage.MaxReadBytes))
         {
-            Memory<byte> bytes = buffer.AsMemory(0, (int)piece.LengthBytes);
+            Memory<byte> bytes = lent.Memory[..(int)piece.LengthBytes];
             await pace.RunAsync(
                 async () =>
                 {

@@ -1,3 +1,4 @@
+using System.Buffers;
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Store;
 using Ublk.Uring.Native;
@@ -64,13 +65,12 @@ public sealed partial class SavedImage
     /// </summary>
     internal void CloneInto(SnapshotWriter writer, long sizeBytes)
     {
-        byte[]? buffer = null;
+        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(IFrozenImage.MaxReadBytes);
         foreach (ByteRange piece in DataRanges.Pieces(
             SnapshotWriter.StepsOf(Data(), sizeBytes).Where(step => !writer.TryClone(_file, step)),
             IFrozenImage.MaxReadBytes))
         {
-            buffer ??= new byte[IFrozenImage.MaxReadBytes];
-            Memory<byte> bytes = buffer.AsMemory(0, (int)piece.LengthBytes);
+            Memory<byte> bytes = lent.Memory[..(int)piece.LengthBytes];
             _ = UseFile(file => Read(file, piece.OffsetBytes, bytes));
             writer.Put(piece.OffsetBytes, bytes.Span);
         }

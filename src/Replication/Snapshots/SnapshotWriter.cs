@@ -1,3 +1,4 @@
+using System.Buffers;
 using Ublk.Replication.Store;
 using Ublk.Uring.Native;
 
@@ -16,7 +17,6 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
     // Unsynced bytes would delay the replica's own syncs on the same filesystem.
     private const long SyncBytes = 16 << 20;
 
-    private readonly byte[] _found = new byte[IFrozenImage.MaxReadBytes];
     private long _unsyncedBytes;
 
     /// <summary>Creates a snapshot's files. They are synced, or deleted on failure.</summary>
@@ -108,7 +108,8 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
     /// <summary>Makes a range hold some bytes, up to 1 MiB that begin with a block of 4 KiB.</summary>
     public void Put(long offsetBytes, ReadOnlySpan<byte> bytes)
     {
-        Span<byte> found = _found.AsSpan(0, bytes.Length);
+        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(IFrozenImage.MaxReadBytes);
+        Span<byte> found = lent.Memory.Span[..bytes.Length];
         bool isKnown = image.ReadAt(found, offsetBytes) == found.Length;
         foreach ((int start, int length, bool isZeros) in DataRanges.Differences(bytes, isKnown ? found : []))
         {

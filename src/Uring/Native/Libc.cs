@@ -72,6 +72,9 @@ internal static unsafe partial class Libc
     [LibraryImport("libc", EntryPoint = "mlockall", SetLastError = true)]
     public static partial int LockAll(int flags);
 
+    [LibraryImport("libc", EntryPoint = "mallopt")]
+    public static partial int SetAllocatorOption(int option, int value);
+
     [LibraryImport("libc", EntryPoint = "getrlimit64", SetLastError = true)]
     public static partial int GetLimit(int resource, long* softAndHard);
 
