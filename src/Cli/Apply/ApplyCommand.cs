@@ -162,7 +162,8 @@ internal sealed class ApplyCommand
         }
 
         session.Output.Ask("make these changes? [y/N] ");
-        if (session.Context.Input.ReadLine()?.Trim().ToUpperInvariant() is not ("Y" or "YES"))
+        string? answer = await session.Context.Input.ReadLineAsync(session.Ended);
+        if (answer?.Trim().ToUpperInvariant() is not ("Y" or "YES"))
         {
             throw new CommandException(ExitCode.Failure, "nothing was changed");
         }

@@ -201,7 +201,7 @@ public sealed class FailedLogTests
     }
 
     // On ext4, an immutable file refuses writes also through descriptors that are open.
-    private static Task SetAttributeAsync(TestNode node, string change) =>
+    private static Task<Outcome> SetAttributeAsync(TestNode node, string change) =>
         Qublk.ToolAsync("chattr", "-R", change, LogOf(node));
 
     // The last voter may never find out, because without a majority nothing is written to its log.
