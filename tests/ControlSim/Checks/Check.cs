@@ -1,4 +1,3 @@
-using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Snapshots.Storage;
 
 namespace Ublk.ControlSim;

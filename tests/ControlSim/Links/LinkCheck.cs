@@ -1,5 +1,3 @@
-using Ublk.ControlPlane.Contracts;
-
 namespace Ublk.ControlSim;
 
 /// <summary>
