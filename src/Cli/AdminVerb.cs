@@ -77,7 +77,7 @@ internal static class AdminVerb
     };
 
     /// <summary>Skips the confirmation.</summary>
-    public static Option<bool> Yes { get; } = new("--yes")
+    public static Option<bool> Yes { get; } = new("--yes", "-y")
     {
         Description = "Do not ask for confirmation",
     };

@@ -1,4 +1,6 @@
+using System.CommandLine;
 using System.CommandLine.Parsing;
+using System.Runtime.CompilerServices;
 using Ublk.Common;
 
 namespace Ublk.Cli;
@@ -6,18 +8,21 @@ namespace Ublk.Cli;
 /// <summary>Reads command-line values that have a unit.</summary>
 internal static class ArgumentParsers
 {
-    /// <summary>Parser of options and arguments that are sizes.</summary>
-    public static long Size(ArgumentResult result)
-    {
-        string text = result.Tokens[0].Value;
-        if (!Sizes.TryParse(text, out long bytes))
-        {
-            result.AddError($"'{text}' is not a valid size; write bytes, or a number with K, M, G, T or P, " +
-                "which are powers of 1024: 512M, 1.5G, 100GB");
-        }
+    // A parser can report only errors to its library.
+    private static readonly ConditionalWeakTable<Token, string> s_warnings = [];
 
-        return bytes;
-    }
+    /// <summary>What the parsers have found doubtful in a valid command line.</summary>
+    public static IEnumerable<string> WarningsOf(ParseResult parse) => parse.Tokens
+        .Select(token => s_warnings.TryGetValue(token, out string? warning) ? warning : null)
+        .OfType<string>();
+
+    /// <summary>Parser of options and arguments that are sizes.</summary>
+    public static long Size(ArgumentResult result) => SizeOf(result, result.Tokens[0].Value);
+
+    /// <summary>Parser of a size, or of + and the amount by which the present size grows.</summary>
+    public static NewSize SizeOrIncrease(ArgumentResult result) =>
+        result.Tokens[0].Value is ['+', .. var more]
+            ? new(SizeOf(result, more), IsIncrease: true) : new(Size(result), IsIncrease: false);
 
     /// <summary>Parser of options that are durations.</summary>
     public static long Duration(ArgumentResult result)
@@ -25,9 +30,31 @@ internal static class ArgumentParsers
         string text = result.Tokens[0].Value;
         if (!Durations.TryParse(text, out long seconds))
         {
-            result.AddError($"'{text}' is not a valid duration; write a number with s, m, h or d");
+            result.AddError(
+                $"'{text}' is not a valid duration; write a number with s, m, h, d or w, such as 1h30m");
         }
 
+        WarnOfMonths(result);
         return seconds;
+    }
+
+    /// <summary>Notes a warning if a duration may be meant as months.</summary>
+    public static void WarnOfMonths(ArgumentResult result)
+    {
+        if (Durations.WarningOf(result.Tokens[0].Value) is { } warning)
+        {
+            s_warnings.AddOrUpdate(result.Tokens[0], warning);
+        }
+    }
+
+    private static long SizeOf(ArgumentResult result, string text)
+    {
+        if (!Sizes.TryParse(text, out long bytes))
+        {
+            result.AddError($"'{text}' is not a valid size; write bytes, or a number with K, M, G, T or P, " +
+                "which are powers of 1024: 512M, 1.5G, 100GB");
+        }
+
+        return bytes;
     }
 }

@@ -99,7 +99,7 @@ internal sealed class QublkCommand
     public async Task<int> InvokeAsync(
         string[] arguments, CommandContext context, CancellationToken ended = default)
     {
-        ParseResult parse = _root.Parse(arguments);
+        ParseResult parse = TypedLine.Parse(_root, arguments);
         if (parse.GetResult(_root.Directives.OfType<SuggestDirective>().First()) is not null)
         {
             ParseResult line = _root.Parse(arguments[^1]);
@@ -108,12 +108,16 @@ internal sealed class QublkCommand
             return await parse.InvokeAsync(context, ended);
         }
 
-        if (ComplaintsOf(parse) is { Count: > 0 } complaints)
+        var output = new Output(arguments.Contains(CommandRunner.Json.Name), context.Output, context.Error);
+        if (TypedLine.ComplaintsOf(parse) is { Count: > 0 } complaints)
         {
-            var output = new Output(
-                arguments.Contains(CommandRunner.Json.Name), context.Output, context.Error);
             string errors = WithoutSecrets(string.Join("; ", complaints), arguments);
             return output.Fail(ExitCode.Usage, $"{errors} (see 'qublk {VerbOf(parse)}--help')");
+        }
+
+        foreach (string warning in ArgumentParsers.WarningsOf(parse))
+        {
+            output.Remark($"qublk: {warning}");
         }
 
         return await parse.InvokeAsync(context, ended);
@@ -121,35 +125,12 @@ internal sealed class QublkCommand
 
     /// <summary>Why a command line would be refused; empty if it is valid. Runs nothing.</summary>
     /// <param name="arguments">Its words, without the program's name.</param>
-    public IReadOnlyList<string> Check(string[] arguments) => ComplaintsOf(_root.Parse(arguments));
-
-    private static List<string> ComplaintsOf(ParseResult parse)
-    {
-        if (UnknownOption(parse) is { } unknown)
-        {
-            return [$"there is no option '{unknown}'"];
-        }
-
-        if (parse.CommandResult.Command is { Subcommands.Count: > 0, Arguments.Count: 0 } &&
-            parse.Errors.Count > 0 && parse.UnmatchedTokens is [var verb, ..])
-        {
-            return [$"there is no command '{verb}'"];
-        }
-
-        return [.. parse.Errors.Select(error => error.Message.TrimEnd('.'))];
-    }
+    public IReadOnlyList<string> Check(string[] arguments) => TypedLine.ComplaintsOf(_root.Parse(arguments));
 
     // Errors echo misplaced arguments to the user and to logs, so tokens must be masked.
     private static string WithoutSecrets(string text, string[] arguments) => arguments
         .Where(argument => argument.Contains(JoinToken.Prefix, StringComparison.Ordinal))
         .Aggregate(text, (current, secret) => current.Replace(secret, "TOKEN", StringComparison.Ordinal));
-
-    // The parser hands an option that it does not know to an argument that takes several values.
-    private static string? UnknownOption(ParseResult parse) => parse.Tokens
-        .TakeWhile(token => token.Type != TokenType.DoubleDash)
-        .Where(token => token.Type == TokenType.Argument)
-        .Select(token => token.Value)
-        .FirstOrDefault(text => text.Length > 1 && text[0] == '-' && !char.IsAsciiDigit(text[1]));
 
     private static string VerbOf(ParseResult parse)
     {

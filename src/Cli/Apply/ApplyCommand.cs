@@ -40,6 +40,11 @@ internal sealed class ApplyCommand
     private async Task<int> RunAsync(AdminSession session)
     {
         VolumeFile file = await ReadAsync(session, session.Value(_file));
+        if (file.Warnings.Count > 0)
+        {
+            session.Output.Remark(file.Describe(file.Warnings));
+        }
+
         bool isDryRun = session.Value(_dryRun);
         ApplyPlan plan;
         using (var first = new CommandWait(session))

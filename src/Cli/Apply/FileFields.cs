@@ -22,10 +22,10 @@ internal sealed class FileFields
         (_problems, _line) = (problems, mapping.Line);
         foreach (FileEntry entry in mapping.Entries)
         {
-            if (keys.FirstOrDefault(known => Plain(known) == Plain(entry.Key)) is not { } key)
+            if (keys.FirstOrDefault(one => Spelling.Plain(one) == Spelling.Plain(entry.Key)) is not { } key)
             {
-                problems.Add(
-                    new(entry.Line, $"there is no key '{entry.Key}' here; use {string.Join(", ", keys)}"));
+                string advice = Spelling.Suggest(entry.Key, keys) ?? $"use {string.Join(", ", keys)}";
+                problems.Add(new(entry.Line, $"there is no key '{entry.Key}' here; {advice}"));
             }
             else if (!_entries.TryAdd(key, entry))
             {
@@ -43,16 +43,6 @@ internal sealed class FileFields
     public FileValue? this[string key] =>
         _entries.GetValueOrDefault(key)?.Value is { } value and not FileValue.Scalar { Text: null }
             ? value : null;
-
-    /// <summary>
-    /// The truth values of YAML, with those that Ansible's users write; null for another text.
-    /// </summary>
-    public static bool? TruthOf(string? text) => text?.ToUpperInvariant() switch
-    {
-        "TRUE" or "YES" or "ON" => true,
-        "FALSE" or "NO" or "OFF" => false,
-        _ => null,
-    };
 
     /// <summary>Notes a problem of a key, if there is one.</summary>
     public void Refuse(string key, string? problem)
@@ -116,15 +106,27 @@ internal sealed class FileFields
         key, "bytes, or a number with K, M, G or T, such as 512M or 1.5G",
         text => Sizes.TryParse(text, out long bytes) ? bytes : null);
 
-    public bool? Truth(string key) => Parsed(key, "true or false", TruthOf);
+    public bool? Truth(string key) => Parsed(key, "true or false", Spelling.TruthOf);
 
     public T? Word<T>(string key) where T : struct, Enum => Parsed(
-        key, string.Join(" or ", ValueWords.Of<T>()), text => ValueWords.Read<T>(text.ToLowerInvariant()));
+        key, string.Join(" or ", ValueWords.Of<T>()), text => ValueWords.Read<T>(text.ToLowerInvariant()),
+        ValueWords.Of<T>());
+
+    /// <summary>Notes a warning if the duration of a key may be meant as months.</summary>
+    public void WarnOfMonths(string key)
+    {
+        if (Durations.WarningOf((this[key] as FileValue.Scalar)?.Text) is { } warning)
+        {
+            _problems.Add(new FileProblem(_entries[key].Line, $"{key}: {warning}") { IsWarning = true });
+        }
+    }
 
     /// <summary>A value that the caller parses.</summary>
     /// <param name="expected">What it should be.</param>
     /// <param name="parse">Returns null for a wrong text.</param>
-    public T? Parsed<T>(string key, string expected, Func<string, T?> parse) where T : struct
+    /// <param name="words">The valid values that are words, for a suggestion.</param>
+    public T? Parsed<T>(string key, string expected, Func<string, T?> parse, string[]? words = null)
+        where T : struct
     {
         if (Text(key) is not { } text)
         {
@@ -132,11 +134,8 @@ internal sealed class FileFields
         }
 
         T? value = parse(text);
-        Refuse(key, value is null ? $"'{text}' is not valid; write {expected}" : null);
+        Refuse(key, value is not null ? null
+            : Spelling.WithSuggestion($"'{text}' is not valid; write {expected}", text, words ?? []));
         return value;
     }
-
-    // block-size, block_size and blockSize are one key: each is usual in some tool.
-    private static string Plain(string key) =>
-        string.Concat(key.Trim().Where(letter => letter is not ('-' or '_'))).ToUpperInvariant();
 }

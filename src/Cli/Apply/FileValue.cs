@@ -22,7 +22,11 @@ internal sealed record FileEntry(int Line, string Key, FileValue Value);
 /// <summary>Something that is wrong in a file, or cannot be done.</summary>
 /// <param name="Line">Where, from 1.</param>
 /// <param name="Text">What is wrong, and what mends it.</param>
-internal sealed record FileProblem(int Line, string Text);
+internal sealed record FileProblem(int Line, string Text)
+{
+    /// <summary>Whether the file is carried out all the same.</summary>
+    public bool IsWarning { get; init; }
+}
 
 /// <summary>A file is neither JSON nor YAML.</summary>
 internal sealed class FileSyntaxException(long line, string message) : Exception(message)

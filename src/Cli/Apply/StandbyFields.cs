@@ -47,6 +47,7 @@ internal static class StandbyFields
             LimitBytesPerSecond =
                 fields.Parsed(StandbyOptions.Limit, "a size such as 10M, or none", StandbyOptions.LimitOf),
         };
+        fields.WarnOfMonths(StandbyOptions.Every);
         outer.Refuse(Key.Standby, ProblemOf(() => StandbyRequest.CheckedButForAccess(request)));
         return request;
     }

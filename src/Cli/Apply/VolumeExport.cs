@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Json.Nodes;
 using Ublk.Cli.Volume;
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Key = Ublk.Cli.Apply.VolumeKeys;
@@ -131,7 +132,7 @@ internal static class VolumeExport
     // Every value of JSON is one of YAML too; a simple word needs no quotes.
     private static string Scalar(JsonNode value) =>
         value is JsonValue one && one.TryGetValue(out string? word) && word != "null" &&
-        FileFields.TruthOf(word) is null &&
+        Spelling.TruthOf(word) is null &&
         word.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '-' or '.' or '/')
             ? word : value.ToJsonString(AdminJson.Line.Options);
 }

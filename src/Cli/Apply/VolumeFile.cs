@@ -34,6 +34,8 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
         Absent,
     }
 
+    public IReadOnlyList<FileProblem> Warnings { get; private init; } = [];
+
     /// <summary>Reads a file, and checks all that can be checked without the cluster.</summary>
     /// <param name="text">JSON if it begins with a brace or a comment of JSON, else YAML.</param>
     /// <exception cref="CommandException">It is wrong; the message names each line that is.</exception>
@@ -54,8 +56,8 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
             problems.Add(wrong.Problem);
         }
 
-        var file = new VolumeFile(name, volumes);
-        return problems.Count == 0 ? file
+        var file = new VolumeFile(name, volumes) { Warnings = problems.FindAll(one => one.IsWarning) };
+        return problems.TrueForAll(one => one.IsWarning) ? file
             : throw new CommandException(ExitCode.Usage, $"nothing was changed:\n{file.Describe(problems)}");
     }
 
@@ -176,7 +178,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
     }
 
     private static string? AddressOf(string? text) =>
-        FileFields.TruthOf(text) switch { true => "", false => null, null => text };
+        Spelling.TruthOf(text) switch { true => "", false => null, null => text };
 
     private static string? SecretOf(FileFields fields)
     {

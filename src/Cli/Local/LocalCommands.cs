@@ -245,10 +245,10 @@ internal static class LocalCommands
 
     private static Verb Resize()
     {
-        var size = new Argument<long>("SIZE")
+        var size = new Argument<NewSize>("SIZE")
         {
-            Description = "New size: bytes, or with K, M, G, T",
-            CustomParser = ArgumentParsers.Size,
+            Description = "New size: bytes, or with K, M, G, T; +SIZE adds to the current size",
+            CustomParser = ArgumentParsers.SizeOrIncrease,
         };
         var shrink = new Option<bool>("--shrink")
         {
@@ -266,8 +266,9 @@ internal static class LocalCommands
             var operations = new LocalOperations(driver, new RunDirectory(), s_time);
             int id = operations.Resolve(parse.GetValue(s_device)!);
             long before = operations.Show(id).SizeBytes;
-            await operations.ResizeAsync(id, parse.GetValue(size), parse.GetValue(shrink));
-            output.Device(operations.Show(id) with { Changed = before != parse.GetValue(size) });
+            long after = parse.GetValue(size).From(before);
+            await operations.ResizeAsync(id, after, parse.GetValue(shrink));
+            output.Device(operations.Show(id) with { Changed = before != after });
             return (int)ExitCode.Success;
         });
         return command;

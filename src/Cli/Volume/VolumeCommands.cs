@@ -241,24 +241,29 @@ internal sealed class VolumeCommands(CompletionNames names)
     private Command Resize()
     {
         Argument<string> name = names.Volume();
-        var size = new Argument<long>("SIZE")
+        var size = new Argument<NewSize>("SIZE")
         {
-            Description = "New size, at least the current size: bytes, or with K, M, G, T",
-            CustomParser = ArgumentParsers.Size,
+            Description = "New size, at least the current size: bytes, or with K, M, G, T; +SIZE adds to it",
+            CustomParser = ArgumentParsers.SizeOrIncrease,
         };
         return new Verb("resize", "Make a volume larger",
             "The volume can stay in use.",
-            examples: ["volume resize db 200G"])
+            examples: ["volume resize db 200G", "volume resize db +10G"])
         {
             name, size,
         }.Changes(
             session => ChangeAsync(
                 session, session.Value(name),
-                () => session.Cluster.CallAsync(
-                    VolumeApi.ResizeVolume.For(session.Value(name)), new ResizeRequest(session.Value(size)),
-                    session.Ended),
+                () => ResizeAsync(session, session.Value(name), session.Value(size)),
                 view => view.SizeBytes,
                 view => $"{view.Name} has {Sizes.Format(view.SizeBytes)}{StuckDeviceOf(view)}"));
+    }
+
+    private static async Task<VolumeView> ResizeAsync(AdminSession session, string volume, NewSize size)
+    {
+        VolumeView? present = size.IsIncrease ? await session.NewestAsync(volume) : null;
+        var request = new ResizeRequest(size.From(present?.SizeBytes ?? 0));
+        return await session.Cluster.CallAsync(VolumeApi.ResizeVolume.For(volume), request, session.Ended);
     }
 
     private static string StuckDeviceOf(VolumeView view) =>

@@ -40,7 +40,10 @@ internal abstract partial class VolumeSetting
         },
         new Policy<long>(
             "scrub",
-            new("WHEN", "never, daily, weekly, monthly, or a duration such as 14d", ScrubOf, ScrubWord),
+            new("WHEN", "never, daily, weekly, monthly, or a duration such as 14d", ScrubOf, ScrubWord)
+            {
+                Words = [.. ScrubWords.Select(one => one.Word)], IsDuration = true,
+            },
             "How often the cluster scrubs the volume: never (the default), daily, weekly, monthly, or a " +
             "duration",
             one => one.ScrubSeconds, (one, value) => one with { ScrubSeconds = value })
@@ -64,14 +67,15 @@ internal abstract partial class VolumeSetting
             Row = _ => null,
         },
         new Policy<long>(
-            "limit-burst", Amount("DURATION", "a duration such as 30s", SecondsOf, DurationWord),
+            "limit-burst",
+            Amount("DURATION", "a duration such as 30s", SecondsOf, DurationWord) with { IsDuration = true },
             "How much unused time at its limits the volume may save up for a burst, or none (the default)",
             one => one.LimitBurstSeconds, (one, value) => one with { LimitBurstSeconds = value })
         {
             Row = _ => null,
         },
         new Policy<bool>(
-            "protection", new("on|off", "on or off", FileFields.TruthOf, isOn => isOn ? "on" : "off"),
+            "protection", new("on|off", "on or off", Spelling.TruthOf, isOn => isOn ? "on" : "off"),
             "Whether the volume is protected from deletion (default: off)",
             one => one.IsProtected, (one, value) => one with { IsProtected = value })
         {
@@ -139,7 +143,14 @@ internal abstract partial class VolumeSetting
     /// <param name="Read">Gets the text in lower case, and returns null if it is wrong.</param>
     private sealed record Form<T>(
         string HelpName, string Expected, Func<string, T?> Read, Func<T, string> Write)
-        where T : struct;
+        where T : struct
+    {
+        /// <summary>The values that are words. A placeholder in the help's name is in upper case.</summary>
+        public string[] Words { get; init; } =
+            Array.FindAll(HelpName.Split('|'), word => char.IsAsciiLetterLower(word[0]));
+
+        public bool IsDuration { get; init; }
+    }
 
     private sealed class Policy<T> : VolumeSetting where T : struct
     {
@@ -158,23 +169,32 @@ internal abstract partial class VolumeSetting
         }
 
         // Not an Option<T?>: for a Boolean, the parser would pass on only "true" and "false".
-        public override Option NewOption() => new Option<object?>(OptionName)
+        public override Option NewOption()
         {
-            Description = _help,
-            HelpName = _form.HelpName,
-            Arity = ArgumentArity.ExactlyOne,
-            CustomParser = result =>
+            var option = new Option<object?>(OptionName)
             {
-                T? value = Parse(result.Tokens[0].Value);
-                if (value is null)
+                Description = _help,
+                HelpName = _form.HelpName,
+                Arity = ArgumentArity.ExactlyOne,
+                CustomParser = result =>
                 {
-                    result.AddError(
-                        $"{OptionName}: '{result.Tokens[0].Value}' is not valid; write {_form.Expected}");
-                }
+                    T? value = Parse(result.Tokens[0].Value);
+                    if (value is null)
+                    {
+                        result.AddError(
+                            $"{OptionName}: '{result.Tokens[0].Value}' is not valid; write {_form.Expected}");
+                    }
+                    else if (_form.IsDuration)
+                    {
+                        ArgumentParsers.WarnOfMonths(result);
+                    }
 
-                return value;
-            },
-        };
+                    return value;
+                },
+            };
+            option.CompletionSources.Add(_form.Words);
+            return option;
+        }
 
         public override string WordOf(VolumeView volume) => _form.Write(_valueIn(volume) ?? default);
 
@@ -194,7 +214,12 @@ internal abstract partial class VolumeSetting
 
         protected override VolumeSettings Read(FileFields fields, VolumeSettings wanted)
         {
-            T? value = fields.Parsed(Key, _form.Expected, Parse);
+            T? value = fields.Parsed(Key, _form.Expected, Parse, _form.Words);
+            if (_form.IsDuration)
+            {
+                fields.WarnOfMonths(Key);
+            }
+
             fields.Refuse(
                 Key, PolicyRules.ProblemOf(_with(new(), value).ApplyTo(VolumePolicies.None, nowMs: 0)));
             return (VolumeSettings)_with(wanted, value);

@@ -15,7 +15,8 @@ internal static class SnapshotRules
     private const int SmallestBlock = 512;
 
     /// <summary>The name of a snapshot, without its volume.</summary>
-    public static string SnapshotName(string? name) => Name("snapshot", name);
+    public static string SnapshotName(string? name) =>
+        ClusterRules.ProblemOfSnapshotName(name) is { } problem ? throw Wrong($"snapshot: {problem}") : name!;
 
     /// <summary>Reads VOLUME@NAME.</summary>
     public static (string Volume, string Name) Snapshot(string text) =>

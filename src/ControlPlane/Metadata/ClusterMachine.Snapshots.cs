@@ -9,7 +9,7 @@ internal static partial class ClusterMachine
     private static Change Add(ClusterState state, NewSnapshot added, RecordSnapshots record)
     {
         if (added.Snapshot is not { Copies.Count: > 0, Digest: not null, Mark: not null } snapshot ||
-            !ClusterRules.IsId(snapshot.Id) || ClusterRules.ProblemOfName(snapshot.Name) is not null)
+            !ClusterRules.IsId(snapshot.Id) || ClusterRules.ProblemOfSnapshotName(snapshot.Name) is not null)
         {
             return Change.Not(CommandStatus.Invalid, "invalid snapshot");
         }

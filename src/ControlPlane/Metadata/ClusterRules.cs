@@ -127,6 +127,15 @@ internal static class ClusterRules
             : $"'{name}' is not a valid name: use 1 to {MaxNameLength} lowercase letters, digits, '-' and " +
             "'.', beginning with a letter";
 
+    /// <summary>The same for a snapshot, whose name may also begin with a digit, as a date does.</summary>
+    public static string? ProblemOfSnapshotName(string? name) =>
+        ProblemOfName(BeginsWithDigit(name) ? $"a{name![1..]}" : name) is null ? null
+            : $"'{name}' is not a valid name: use 1 to {MaxNameLength} lowercase letters, digits, '-' and " +
+            "'.', beginning with a letter or digit";
+
+    /// <summary>Such a snapshot needs <see cref="PauseLevel"/>, because older programs refuse it.</summary>
+    public static bool BeginsWithDigit(string? name) => name is [>= '0' and <= '9', ..];
+
     /// <summary>Why an address is malformed; null if it is well-formed.</summary>
     public static string? ProblemOfAddress(string? address)
     {

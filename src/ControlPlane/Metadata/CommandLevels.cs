@@ -39,6 +39,9 @@ internal static class CommandLevels
         AdmitNode { ForgetsRemoved: true } or ReplaceNode { Admit.ForgetsRemoved: true } or
             DeleteSnapshot { Absent: not null } or RecordSnapshots { IgnoresDeleted: true } =>
             ClusterRules.PauseLevel,
+        RecordSnapshots { Snapshots: { } added }
+            when added.Any(one => ClusterRules.BeginsWithDigit(one?.Snapshot?.Name)) =>
+            ClusterRules.PauseLevel,
         AttachVolume { Nvme: not null } => ClusterRules.NvmeLevel,
         ReplaceNode { InheritsDisks: true } or SetDisks { Moved: not null } => ClusterRules.AdoptionLevel,
         CreateVolume { HasHashedSerial: true } or RenameVolume { HasHashedSerial: true } =>

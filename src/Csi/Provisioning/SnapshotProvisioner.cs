@@ -14,7 +14,7 @@ internal sealed class SnapshotProvisioner(AdminClient daemon)
 
     public static (string Volume, string Name) Parse(string id) =>
         CsiErrors.Required(id, "a snapshot").Split('@') is [var volume, var name] &&
-        (ClusterRules.ProblemOfName(volume) ?? ClusterRules.ProblemOfName(name)) is null
+        (ClusterRules.ProblemOfName(volume) ?? ClusterRules.ProblemOfSnapshotName(name)) is null
             ? (volume, name) : throw CsiErrors.Fail(StatusCode.NotFound, $"there is no snapshot {id}");
 
     /// <summary>Takes a snapshot, unless the volume has one of that name.</summary>

@@ -123,6 +123,9 @@ internal sealed record NodeSettings
     /// <summary>Whether the node exports metrics and traces over OTLP.</summary>
     public Telemetry Telemetry { get; init; }
 
+    /// <summary>What is valid, but may not mean what was intended.</summary>
+    public IReadOnlyList<string> Warnings { get; init; } = [];
+
     /// <summary>Path of the admin API's socket.</summary>
     public string AdminSocket => Admin.AdminSocket.In(Run);
 
@@ -185,6 +188,7 @@ internal sealed record NodeSettings
                 configuration, Spelled(configuration, "notify-severity"), EventSeverity.Warning, TryEnum,
                 "note, warning or critical"),
             Telemetry = Parse(configuration, "telemetry", Telemetry.Off, TryEnum, "off or otlp"),
+            Warnings = WarningsOf(configuration),
         };
     }
 
@@ -212,6 +216,14 @@ internal sealed record NodeSettings
         }
     }
 
+    private static string[] WarningsOf(IConfigurationRoot configuration) =>
+    [
+        .. from name in (string[])["orphans", "certificates", "silence", "rebuild"]
+           let warning = Durations.WarningOf(configuration[name])
+           where warning is not null
+           select $"{name}: {warning}",
+    ];
+
     private static SnapshotRoom ShareOf(IConfigurationRoot configuration, string name, SnapshotRoom usual) =>
         Parse(configuration, Spelled(configuration, name), usual, SnapshotRoom.TryParse,
             "0% to 100%, or a size of at least 1M");
@@ -235,12 +247,12 @@ internal sealed record NodeSettings
     // With 'on', clients of IPv4 and IPv6 are served unless 'listen' names one address.
     private static IPEndPoint? ListenerOf(
         IConfigurationRoot configuration, string name, IPAddress listen, int port) =>
-        configuration[name]?.ToLowerInvariant() switch
+        Spelling.TruthOf(configuration[name]) switch
         {
-            "on" or "true" => new IPEndPoint(
+            true => new IPEndPoint(
                 listen.Equals(IPAddress.Any) && Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : listen, port),
-            "false" => null,
-            _ => Parse<IPEndPoint?>(
+            false => null,
+            null => Parse<IPEndPoint?>(
                 configuration, name, null, (text, out place) => TryListener(text, port, out place),
                 $"on, off, or an IP address with or without a port, such as 0.0.0.0:{port}"),
         };
@@ -280,7 +292,8 @@ internal sealed record NodeSettings
             if (!s_names.Contains(one.Key, StringComparer.OrdinalIgnoreCase))
             {
                 throw new CommandException(ExitCode.Usage,
-                    $"{path}: there is no setting '{one.Key}'", $"use one of {string.Join(", ", s_names)}");
+                    $"{path}: there is no setting '{one.Key}'",
+                    Spelling.Suggest(one.Key, s_names) ?? $"use one of {string.Join(", ", s_names)}");
             }
         }
     }
@@ -296,13 +309,29 @@ internal sealed record NodeSettings
             return usual;
         }
 
-        if (!parser(text, out T value))
+        foreach (string spelling in SpellingsOf(text))
         {
-            throw new CommandException(ExitCode.Usage, $"{name}: '{text}' is not {expected}");
+            if (parser(spelling, out T value))
+            {
+                return value;
+            }
         }
 
-        return value;
+        IEnumerable<string> words = typeof(T).IsEnum
+            ? Enum.GetNames(typeof(T)).Select(word => word.ToLowerInvariant())
+            : ((string[])["off", "never"]).Where(word => parser(word, out _));
+        throw new CommandException(
+            ExitCode.Usage, $"{name}: '{text}' is not {expected}", Spelling.Suggest(text, words));
     }
+
+    // JSON's false is off, or never for a setting that has that word instead.
+    private static string[] SpellingsOf(string text) => Spelling.TruthOf(text) switch
+    {
+        true => [text, "on"],
+        false => [text, "off", "never"],
+        null when text.Equals("never", StringComparison.OrdinalIgnoreCase) => [text, "never"],
+        null => [text],
+    };
 
     private static bool TryAddress(string text, out IPAddress address)
     {

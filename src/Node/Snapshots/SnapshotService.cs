@@ -199,6 +199,11 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         SnapshotRequest request, bool isScheduled, CancellationToken cancellationToken,
         bool mustBeUnused = false, bool isOfStandby = false, IReadOnlyList<RetentionRule>? rules = null)
     {
+        if (ClusterRules.BeginsWithDigit(request.Name))
+        {
+            await cluster.NeedLevelAsync(cluster.Metadata.State, ClusterRules.PauseLevel, cancellationToken);
+        }
+
         var planner = new SnapshotPlanner(cluster, request, isKept: true, time) { IsOfStandby = isOfStandby };
         SnapshotCoordinator cut = await planner.CutAsync(cancellationToken);
         if (mustBeUnused && cut.Members.FirstOrDefault(member => !member.IsUnused) is { } used)

@@ -270,7 +270,7 @@ public sealed class AdminCommandTests
     [InlineData("volume set web", "no setting given")]
     [InlineData("volume shrink a b", "qublk: there is no command 'shrink' (see 'qublk volume --help')")]
     [InlineData("volume remove-replica web x --yes", "Cannot parse argument 'x'")]
-    [InlineData("token create --ttl 5", "'5' is not a valid duration; write a number with s, m, h or d")]
+    [InlineData("token create --ttl 5", "'5' is not a valid duration; write a number with s, m, h, d or w")]
     [InlineData("token create --ttl 31d", "ttlSeconds: 2678400 is not in range 1 to 2592000")]
     [InlineData("token create --uses 0", "uses: 0 is not in range 1 to 1000")]
     [InlineData("token revoke x", "16 hexadecimal digits")]

@@ -12,6 +12,12 @@ public sealed class DurationsTests
     [InlineData("1h", 3600)]
     [InlineData("1.5H", 5400)]
     [InlineData(" 7d ", 604800)]
+    [InlineData("2w", 1209600)]
+    [InlineData("1h30m", 5400)]
+    [InlineData("1 hour 30 min", 5400)]
+    [InlineData("2 days", 172800)]
+    [InlineData("2000ms", 2)]
+    [InlineData("6M", 360)]
     public void DurationsAreRead(string text, long seconds)
     {
         Assert.True(Durations.TryParse(text, out long read));
@@ -38,8 +44,11 @@ public sealed class DurationsTests
     [InlineData("-1s")]
     [InlineData("1.5s")]
     [InlineData("1e3s")]
-    [InlineData("1w")]
-    [InlineData("1h30m")]
+    [InlineData("6mo")]
+    [InlineData("1y")]
+    [InlineData("1h30")]
+    [InlineData("1m30m")]
+    [InlineData("1.2.3h")]
     [InlineData("99999999999999999999d")]
     [InlineData("9223372036854775807m")]
     public void InvalidDurationsAreRefused(string text)
