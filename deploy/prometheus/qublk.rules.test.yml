@@ -274,3 +274,21 @@ tests:
         exp_samples:
           - labels: '{alertname="QublkBackupOverdue", namespace="shop", persistentvolumeclaim="db"}'
             value: 1
+
+  - name: only a storage node that an autoscaler has chosen raises an alert
+    interval: 1m
+    input_series:
+      - {series: 'qublk_metadata_is_leader{job="qublk", instance="a", node="a"}', values: 1x9}
+      - {series: 'qublk_node_reachable{job="qublk", instance="a", node="a"}', values: 1x9}
+      - {series: 'qublk_node_reachable{job="qublk", instance="a", node="b"}', values: 1x9}
+      - {series: 'qublk_node_reachable{job="qublk", instance="a", node="n-3rd"}', values: 1x9}
+      - {series: 'kube_node_spec_taint{node="a", key="node.kubernetes.io/unschedulable"}', values: 1x9}
+      - {series: 'kube_node_spec_taint{node="b", key="karpenter.sh/disrupted"}', values: 1x9}
+      - {series: 'kube_node_spec_taint{node="3rd", key="ToBeDeletedByClusterAutoscaler"}', values: 1x9}
+      - {series: 'kube_node_spec_taint{node="web", key="karpenter.sh/disrupted"}', values: 1x9}
+    promql_expr_test:
+      - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="QublkNodeBeingDeleted", node="b"}', value: 1}
+          - {labels: '{alertname="QublkNodeBeingDeleted", node="n-3rd"}', value: 1}

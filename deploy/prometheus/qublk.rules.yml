@@ -178,6 +178,21 @@ groups:
           description: Run the command on node {{ $labels.node }}. If its daemon runs, check the network.
           command: systemctl start qublk
 
+      # The taints come from kube-state-metrics. A Node whose name begins with a digit is a member as n-NAME.
+      - alert: QublkNodeBeingDeleted
+        expr: |
+          job:qublk_node_reachable:min and on (node) label_replace(
+            kube_node_spec_taint{key=~"karpenter.sh/disrupted|ToBeDeletedByClusterAutoscaler"},
+            "node", "n-$1", "node", "([0-9].*)")
+        for: 2m
+        labels:
+          severity: critical
+          code: node-being-deleted
+        annotations:
+          summary: An autoscaler is deleting storage node {{ $labels.node }}.
+          description: Make sure that other nodes can take its replicas and its vote, or add a node now.
+          command: qublk node show {{ $labels.node }}
+
       - alert: QublkNoMetadataLeader
         expr: max by (job) (qublk_metadata_has_leader) == 0
         for: 1m

@@ -38,6 +38,9 @@ internal abstract record KubeKind(string ApiVersion, string Kind, string Plural)
     public static KubeKind<PlainObject> Budgets { get; } =
         new("policy/v1", "PodDisruptionBudget", "poddisruptionbudgets", KubeJson.Default.PlainObject);
 
+    public static KubeKind<NodeClaim> NodeClaims { get; } =
+        new("karpenter.sh/v1", "NodeClaim", "nodeclaims", KubeJson.Default.NodeClaim);
+
     public static KubeKind<Lease> Leases { get; } =
         new("coordination.k8s.io/v1", "Lease", "leases", KubeJson.Default.Lease);
 
@@ -90,6 +93,7 @@ internal sealed record KubeKind<T>(string ApiVersion, string Kind, string Plural
 [JsonSerializable(typeof(Claim))]
 [JsonSerializable(typeof(KubeNode))]
 [JsonSerializable(typeof(Lease))]
+[JsonSerializable(typeof(NodeClaim))]
 [JsonSerializable(typeof(Daemons.NodeGroup[]))]
 [JsonSerializable(typeof(Membership.NodeSelection))]
 [JsonSerializable(typeof(PersistentVolume))]

@@ -117,6 +117,12 @@ internal sealed record KubeNode(ObjectMeta Metadata, NodeSpec? Spec, PhaseStatus
 
 internal sealed record NodeSpec(Taint[]? Taints, bool? Unschedulable = null);
 
+/// <summary>Karpenter's record of the machine behind a Node.</summary>
+internal sealed record NodeClaim(ObjectMeta Metadata, NodeClaimSpec? Spec) : KubeObject(Metadata);
+
+/// <param name="ExpireAfter">A duration such as 720h, or Never.</param>
+internal sealed record NodeClaimSpec(string? ExpireAfter = null);
+
 internal sealed record Taint(string Key, string Effect, string? Value = null, string? TimeAdded = null);
 
 internal sealed record Pod(ObjectMeta Metadata, PodSpec Spec, PhaseStatus? Status) : KubeObject(Metadata)

@@ -18,6 +18,12 @@ internal sealed record MemberStep(Member Member, string? Obstacle, MemberAction 
     /// <summary>The volume that is to be taken from it.</summary>
     public string? Attached { get; init; }
 
+    /// <summary>Whether it waits for a node that somebody has yet to add.</summary>
+    public bool LacksNode { get; init; }
+
+    /// <summary>Whether an autoscaler must leave its Node alone.</summary>
+    public bool IsNeeded { get; init; }
+
     public bool MayGo => Member.IsCordoned && Obstacle is null;
 }
 
@@ -26,7 +32,7 @@ internal sealed record MemberStep(Member Member, string? Obstacle, MemberAction 
 /// will return, so volumes must survive if it never does, detached ones too. No threads, clocks or I/O.
 /// </summary>
 /// <param name="staying">The volumes of DaemonSets' pods, which no drain detaches.</param>
-/// <param name="snapshots">Those of all volumes; they may be left out unless a member is going.</param>
+/// <param name="snapshots">Those of all volumes; needed only if a member is going or silent.</param>
 internal sealed class DrainPlan(
     ClusterView cluster, IReadOnlyList<Member> members, IReadOnlySet<string> staying,
     IReadOnlyList<SnapshotView> snapshots, DateTimeOffset now)
@@ -45,7 +51,7 @@ internal sealed class DrainPlan(
         foreach (Member member in members.OrderByDescending(one => one.SinceTurn).ThenBy(one => one.View.Id))
         {
             MemberStep step = StepOf(member);
-            steps.Add(step);
+            steps.Add(step with { IsNeeded = !step.MayGo && IsNeeded(member) });
             if (step.MayGo || step.Action == MemberAction.Remove)
             {
                 _ = _away.Add(member.Name);
@@ -63,6 +69,12 @@ internal sealed class DrainPlan(
         return volume is { Degrade: DegradePolicy.Auto, IsLatched: not true }
             ? Math.Min(writing, attaching) : Math.Max(writing, attaching);
     }
+
+    // A node that is off gets nothing new, so it may go once the others have taken over all that it had.
+    private bool IsNeeded(Member member) => member.NeedsGuard &&
+        (member.View.IsReachable || member.View.IsVoter || cluster.Leader is null ||
+            VolumesOn(member).Any() || SnapshotsOn(member).Any(
+                one => one.State == SnapshotState.AtRisk || HasLastCopyOn(one, member)));
 
     private MemberStep StepOf(Member member)
     {
@@ -136,12 +148,15 @@ internal sealed class DrainPlan(
 
         if (VolumesOn(member).FirstOrDefault() is { } stuck)
         {
-            return new(member, $"no other node can take its replica of volume {stuck.Name}; add a node");
+            return new(member, $"no other node can take its replica of volume {stuck.Name}; add a node")
+            {
+                LacksNode = true,
+            };
         }
 
         if (member.View.IsVoter && !members.Any(one => !one.View.IsVoter && !one.IsAway && !one.IsLeaving))
         {
-            return new(member, "no other node can take its vote; add a node");
+            return new(member, "no other node can take its vote; add a node") { LacksNode = true };
         }
 
         return (LastCopyObstacle(member) ?? MajorityObstacle(member)) is { } obstacle ? new(member, obstacle)

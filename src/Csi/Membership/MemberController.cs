@@ -25,6 +25,7 @@ internal sealed class MemberController(ControllerContext context, string release
     private static readonly TimeSpan s_goneAfter = TimeSpan.FromSeconds(10);
 
     private readonly KubeClient _api = context.Api;
+    private readonly AutoscalerGuard _autoscalers = new(context);
     private readonly Dictionary<uint, long> _turnAt = [];
     private Dictionary<uint, long> _silentSince = [];
     private (object? Nodes, long At) _calm;
@@ -70,7 +71,8 @@ internal sealed class MemberController(ControllerContext context, string release
 
         bool isEnabled = template.Annotation(Enabled) != "false";
         Member[] members = MembersOf(cluster, state, template, guards, daemons);
-        bool needsSnapshots = cluster.Leader is not null && members.Any(one => one.IsGoing) &&
+        bool needsSnapshots = cluster.Leader is not null &&
+            members.Any(one => one.IsGoing || !one.View.IsReachable) &&
             cluster.Volumes.Any(volume => volume.Snapshots is not null);
         IReadOnlyList<SnapshotView> snapshots = needsSnapshots
             ? (await context.Daemon.CallAsync(SnapshotApi.Snapshots, ended)).Snapshots : [];
@@ -89,6 +91,9 @@ internal sealed class MemberController(ControllerContext context, string release
             await CarryOutAsync(step, isEnabled ? guards : null, template, ended);
         }
 
+        HashSet<string> needed =
+            [.. from step in steps where isEnabled && step.IsNeeded select step.Member.Host?.Name ?? ""];
+        await _autoscalers.GuardAsync(state.Nodes.Values, needed, ended);
         if (cluster.Leader is not null)
         {
             await guards.KeepOnlyAsync(
@@ -169,7 +174,7 @@ internal sealed class MemberController(ControllerContext context, string release
             {
                 await context.Events.TellAsync(
                     kind, subject, "DrainWaits", $"the {what} of node {member.Name} waits: {step.Obstacle}",
-                    ended, isWarning: false);
+                    ended, isWarning: step.LacksNode);
             }
         }
         catch (Exception failure) when (!ended.IsCancellationRequested && ExitCodes.Of(failure) is not null)

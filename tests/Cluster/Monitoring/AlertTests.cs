@@ -68,9 +68,11 @@ public sealed class AlertTests
             await ItReturnsDamagedAsync();
             await TheOthersDieAsync();
         });
+
+        // That alert needs Kubernetes, so qublk.rules.test.yml tests it.
         Assert.Equal(
             Regex.Matches(TestPrometheus.Rules, @"alert: (\w+)").Select(alert => alert.Groups[1].Value)
-                .Order(StringComparer.Ordinal),
+                .Where(name => name != "QublkNodeBeingDeleted").Order(StringComparer.Ordinal),
             _fired, StringComparer.Ordinal);
     }
 

@@ -297,6 +297,43 @@ public sealed class DrainPlanTests
         Assert.Equal("Uncordon", Plan('a'));
     }
 
+    [Fact]
+    public void AutoscalersMayTakeADrainedNodeAndASilentOneThatHasNothing()
+    {
+        _members['d'] = _members['d'] with
+        {
+            View = _members['d'].View with { Disks = [new() { Node = "d", Name = "data" }] },
+        };
+        Assert.Equal("abcd", Needed());
+        Cordon('a');
+        Assert.Equal("bcd", Needed());
+        foreach (char name in "bd")
+        {
+            _members[name] = _members[name] with
+            {
+                View = _members[name].View with { IsReachable = false }, Guard = GuardState.None,
+            };
+        }
+
+        Assert.Equal("abc", Needed());
+        _snapshots = [SnapshotOn("d")];
+        Assert.Equal("abcd", Needed());
+        (_snapshots, _volume) = ([], VolumeOn("d", quorum: 1));
+        Assert.Equal("abcd", Needed());
+
+        string Needed() => string.Concat(from step in Steps() where step.IsNeeded select step.Member.Name);
+    }
+
+    [Fact]
+    public void ALeavingNodeTellsThatNoneCanTakeOver()
+    {
+        Cordon('a');
+        _members['a'] = _members['a'] with { IsLeaving = true };
+        Assert.DoesNotContain(Steps(), step => step.LacksNode);
+        Assert.True(_members.Remove('d'));
+        Assert.Equal("a", Assert.Single(Steps(), step => step.LacksNode).Member.Name);
+    }
+
     private static VolumeView VolumeOn(string nodes, int quorum) => Admin.Samples.Volume() with
     {
         Name = "v", Attachment = null, Sharing = null, WriteQuorum = quorum, IsChanging = false,

@@ -1,4 +1,6 @@
 using System.Text;
+using System.Text.Json;
+using System.Text.Json.Nodes;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Csi.Daemons;
@@ -47,6 +49,43 @@ public sealed class MembershipTests
 
         // A node that has no metadata yet cannot tell whether the list is older than its join.
         Assert.False(ClusterFormation.IsRemoved(own with { Nodes = [], Revision = 0 }, secret));
+    }
+
+    [Fact]
+    public void TheAnnotationsForAutoscalersComeAndGoExceptAnOperatorsOwn()
+    {
+        const string Own = "karpenter.sh/do-not-disrupt";
+        var annotations = new Dictionary<string, string>(StringComparer.Ordinal) { [Own] = "true" };
+        var host = new KubeNode(new("a", Annotations: annotations), null, null);
+        Patch(isNeeded: true);
+        Assert.Equal("true", host.Annotation("cluster-autoscaler.kubernetes.io/scale-down-disabled"));
+        Assert.Empty(AutoscalerGuard.ChangesOf(host, isNeeded: true));
+        Patch(isNeeded: false);
+        Assert.Equal(Own, Assert.Single(annotations.Keys));
+        Assert.Empty(AutoscalerGuard.ChangesOf(host, isNeeded: false));
+
+        void Patch(bool isNeeded)
+        {
+            foreach ((string key, JsonNode? value) in AutoscalerGuard.ChangesOf(host, isNeeded))
+            {
+                _ = annotations.Remove(key);
+                if (value is not null)
+                {
+                    annotations[key] = value.GetValue<string>();
+                }
+            }
+        }
+    }
+
+    [Theory]
+    [InlineData("""{"expireAfter": "720h"}""", true)]
+    [InlineData("""{"expireAfter": "Never"}""", false)]
+    [InlineData("{}", false)]
+    public void ANodeThatKarpenterWillExpireGetsAWarning(string spec, bool warns)
+    {
+        NodeClaim? claim = JsonSerializer.Deserialize(
+            $$"""{"metadata": {"name": "a"}, "spec": {{spec}} }""", KubeKind.NodeClaims.Type);
+        Assert.Equal(warns, AutoscalerGuard.WarningOf(claim) is not null);
     }
 
     [Fact]
