@@ -13,13 +13,21 @@ internal sealed class SystemPrograms(TimeProvider time)
 
     /// <param name="input">Its standard input; for keys, which a command line would show to all.</param>
     /// <param name="secrets">Options that it may repeat in its complaint, and that no log may have.</param>
-    public async Task RunAsync(string[] command, string input = "", IEnumerable<string>? secrets = null)
+    public Task RunAsync(string[] command, string input = "", IEnumerable<string>? secrets = null) =>
+        OutputOfAsync(command, input, secrets);
+
+    /// <summary>Like <see cref="RunAsync"/>, and returns the end of what it has printed.</summary>
+    public async Task<string> OutputOfAsync(
+        string[] command, string input = "", IEnumerable<string>? secrets = null)
     {
-        if (await TryAsync(command, input) is { ExitCode: not 0 } result)
+        ChildResult result = await TryAsync(command, input);
+        if (result.ExitCode != 0)
         {
             throw CsiErrors.Fail(StatusCode.Internal,
                 $"{command[0]} has failed: {Without(secrets ?? [], string.Join(' ', result.LastLines(3)))}");
         }
+
+        return result.Output;
     }
 
     /// <summary>Leaves it to the caller to judge the exit code.</summary>

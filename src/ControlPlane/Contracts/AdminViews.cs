@@ -258,6 +258,9 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>True if that scrub is overdue; else absent.</summary>
     public bool? IsScrubOverdue { get; init; }
 
+    /// <summary>True while a backup or a snapshot makes its writes preserve old data; else absent.</summary>
+    public bool? HasCut { get; init; }
+
     /// <summary>The space that its data takes on one replica; null if no complete replica answers.</summary>
     public long? UsedBytes() => Replicas.Where(one => one.MissingRegions == 0).Max(one => one.AllocatedBytes);
 }

@@ -33,6 +33,12 @@ internal sealed record NvmePathView(
     public bool IsConnected() => State > NvmePathState.Unconnected;
 }
 
+/// <summary>An attempt to connect that has failed for its secret.</summary>
+/// <param name="Address">The IP address from which it came.</param>
+/// <param name="Reason">What was wrong, for people.</param>
+/// <param name="At">When it was refused.</param>
+internal sealed record NvmeSecretRefusal(string Address, string Reason, DateTimeOffset At);
+
 /// <summary>A volume's export over NVMe/TCP.</summary>
 internal sealed record NvmeView
 {
@@ -56,6 +62,9 @@ internal sealed record NvmeView
 
     /// <summary>The IP address of a second machine that was refused within a minute; null for none.</summary>
     public string? RefusedAddress { get; init; }
+
+    /// <summary>The serving node's last refusal since the host was connected to it; null for none.</summary>
+    public NvmeSecretRefusal? SecretRefusal { get; init; }
 
     /// <summary>One path for each node that serves NVMe/TCP.</summary>
     public required IReadOnlyList<NvmePathView> Paths { get; init; }

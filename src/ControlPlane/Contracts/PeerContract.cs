@@ -196,6 +196,9 @@ internal sealed record AttachmentReport
     /// <inheritdoc cref="NvmeView.RefusedAddress"/>
     public string? RefusedNvmeAddress { get; init; }
 
+    /// <inheritdoc cref="NvmeView.SecretRefusal"/>
+    public NvmeSecretRefusal? NvmeSecretRefusal { get; init; }
+
     /// <summary>Number of the configuration in force; 0 before it is served.</summary>
     public required ulong Configuration { get; init; }
 
@@ -294,6 +297,9 @@ internal sealed record NodeReport
 
     /// <summary>Null from an older release.</summary>
     public IReadOnlyList<AttachmentHold>? Holds { get; init; }
+
+    /// <summary>The IDs of the volumes of which it has a cut; null from an older release.</summary>
+    public IReadOnlyList<string>? Cuts { get; init; }
 
     /// <summary>Its level; 0 for a program without jobs, and null for one that only announces it.</summary>
     [JsonIgnore]

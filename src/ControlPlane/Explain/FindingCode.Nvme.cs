@@ -21,6 +21,12 @@ internal static partial class FindingCode
     /// </remarks>
     public const string NvmeWriterUnreached = "nvme-writer-unreached";
 
+    /// <summary>The NVMe host has tried to connect with a wrong secret, or with none.</summary>
+    /// <remarks>
+    /// Connect with the volume's secret, or detach the volume and attach it with <c>--nvme-secret</c>.
+    /// </remarks>
+    public const string NvmeSecretRefused = "nvme-secret-refused";
+
     /// <summary>Two volumes ask one NVMe host for different secrets, but it connects with one.</summary>
     /// <remarks>Detach the volume with the wrong secret, and attach it with <c>--nvme-secret</c>.</remarks>
     public const string NvmeSecretsDiffer = "nvme-secrets-differ";

@@ -37,6 +37,7 @@ internal static class FindingSummaries
         [FindingCode.NvmeHostFenced] = "the NVMe host gets I/O errors",
         [FindingCode.NvmePathMissing] = "the NVMe host lacks a path",
         [FindingCode.NvmeSecondMachine] = "a second machine uses the NVMe host's NQN",
+        [FindingCode.NvmeSecretRefused] = "the NVMe host has not proved the secret",
         [FindingCode.NvmeSecretsDiffer] = "one NVMe host is asked for different secrets",
         [FindingCode.NvmeSlowKeepAlive] = "the NVMe host would be slow to leave a dead node",
         [FindingCode.NvmeWriterUnreached] = "the NVMe host does not reach the writer",

@@ -9,7 +9,10 @@ internal static class NvmeCauses
 {
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =
-        [Fenced, SecondMachine, WriterUnreached, SecretsDiffer, PathMissing, SlowKeepAlive, Unconnected];
+    [
+        Fenced, SecondMachine, WriterUnreached, SecretRefused, SecretsDiffer, PathMissing, SlowKeepAlive,
+        Unconnected,
+    ];
 
     /// <summary>Whether the host is connected, but none of its requests can succeed.</summary>
     public static bool IsHostStopped(VolumeSituation s) => Fenced(s).Any() || WriterUnreached(s).Any();
@@ -60,6 +63,18 @@ internal static class NvmeCauses
                 "serves it, so its requests wait. Repair that link, or move the volume to another node.",
                 other is not null && s is { IsCurrent: true, HasEveryWrite: true }
                     ? OperatorCommand.Move(s.Volume, other.Node) : OperatorCommand.Show(s.Volume));
+        }
+    }
+
+    private static IEnumerable<Finding> SecretRefused(VolumeSituation s)
+    {
+        if (ExportOf(s)?.SecretRefusal is { } last && Connected(s).All(path => path.Node != s.AttachedNode))
+        {
+            yield return Findings.Of(FindingCode.NvmeSecretRefused, Severity.Warning,
+                $"at {last.At:u}, volume {s.Volume} refused the NVMe host at {last.Address}, because " +
+                $"{last.Reason}. Connect it with the volume's secret, or detach the volume, and attach it " +
+                "with --nvme-secret and the host's secret.",
+                OperatorCommand.Show(s.Volume));
         }
     }
 
@@ -117,7 +132,7 @@ internal static class NvmeCauses
 
     private static IEnumerable<Finding> Unconnected(VolumeSituation s)
     {
-        if (ExportOf(s) is not null && Connected(s).Length == 0)
+        if (ExportOf(s) is { SecretRefusal: null } && Connected(s).Length == 0)
         {
             yield return Findings.Of(FindingCode.NvmeUnconnected, Severity.Note,
                 $"the NVMe host of volume {s.Volume} is connected to no node that answers. The volume " +

@@ -13,13 +13,15 @@ namespace Ublk.Csi.Mounting;
 internal sealed class FilesystemTrimmer(
     AdminClient daemon, VolumeStager stager, CallGate gate, ILogger log, TimeProvider time)
 {
-    // A pod that ends waits for at most one piece, and a snapshot is dropped if a discard takes it too long.
-    private const long PieceBytes = 1L << 30;
-
     private const long LongestPauseSeconds = 3600;
+
+    private static readonly TimeSpan s_cutPause = TimeSpan.FromMinutes(1);
 
     private readonly SystemPrograms _programs = new(time);
     private readonly FailureLog _failures = new(log, "a trim has failed");
+
+    // Where the trims go on that have met a cut in this round, by the volume's ID.
+    private Dictionary<string, TrimPiece> _paused = [];
 
     public static bool IsDue(VolumeView volume, long nowSeconds, long intervalSeconds) =>
         volume.Health == "healthy" &&
@@ -33,14 +35,16 @@ internal sealed class FilesystemTrimmer(
             ? Timeout.InfiniteTimeSpan : TimeSpan.FromSeconds(Math.Min(intervalSeconds, LongestPauseSeconds));
         while (true)
         {
-            await Task.Delay(pause, time, ending);
+            await Task.Delay(_paused.Count > 0 && s_cutPause < pause ? s_cutPause : pause, time, ending);
+            (Dictionary<string, TrimPiece> begun, _paused) = (_paused, []);
             await TryAsync("the list of volumes", async () =>
             {
                 long now = time.GetUtcNow().ToUnixTimeSeconds();
                 foreach (VolumeView volume in (await daemon.CallAsync(VolumeApi.Volumes, ending))
                     .Where(one => IsDue(one, now, intervalSeconds) && stager.DeviceOf(one) is not null))
                 {
-                    await TryAsync($"volume {volume.Name}", () => TrimAsync(volume.Name, now, ending));
+                    TrimPiece piece = begun.GetValueOrDefault(volume.Id, TrimPiece.First);
+                    await TryAsync($"volume {volume.Name}", () => TrimAsync(volume.Name, piece, now, ending));
                 }
             });
         }
@@ -59,10 +63,10 @@ internal sealed class FilesystemTrimmer(
     }
 
     // A trim that a call of the kubelet interrupts begins anew in the next round.
-    private async Task TrimAsync(string name, long nowSeconds, CancellationToken ended)
+    private async Task TrimAsync(string name, TrimPiece piece, long nowSeconds, CancellationToken ended)
     {
-        (long offset, bool isLast) = (0, false);
-        for (; !isLast; offset += PieceBytes)
+        bool isLast = false;
+        while (!isLast)
         {
             if (!await gate.RunIfIdleAsync(name, TrimPieceAsync))
             {
@@ -75,15 +79,24 @@ internal sealed class FilesystemTrimmer(
 
         async Task<bool> TrimPieceAsync()
         {
-            if (MountOf(await daemon.VolumeAsync(name, ended)) is not { Target: var path })
+            VolumeView volume = await daemon.VolumeAsync(name, ended);
+            if (MountOf(volume) is not { Target: var path })
             {
                 return false;
             }
 
-            // This size leaves out the filesystem's own blocks, so the last piece is open-ended.
-            isLast = offset + (2 * PieceBytes) > FilesystemUsage.Of(path).Bytes.Total;
-            string[] length = isLast ? [] : [$"--length={PieceBytes}"];
-            await _programs.RunAsync(["fstrim", $"--offset={offset}", .. length, path]);
+            // A cut must preserve what is discarded, and a backup fails if that takes too long.
+            if (volume.HasCut == true)
+            {
+                _paused[volume.Id] = piece;
+                return false;
+            }
+
+            isLast = piece.IsLast(FilesystemUsage.Of(path).Bytes.Total);
+            string[] length = isLast ? [] : [$"--length={piece.LengthBytes}"];
+            string output = await _programs.OutputOfAsync(
+                ["fstrim", "--verbose", $"--offset={piece.OffsetBytes}", .. length, path]);
+            piece = piece.Next(TrimPiece.TrimmedBytesIn(output));
             return true;
         }
     }

@@ -13,17 +13,30 @@ internal sealed class DiscoveryController(NvmeSession session, ushort id, Func<N
     // The length of the log's header, and of each entry.
     private const int RecordBytes = 1024;
 
+    // nvme-cli tries each entry once, and a node that has just returned may still defer it. So a notice is
+    // repeated, after pauses that grow from the first to the last of these.
+    private const long FirstPauseNs = 4 * NvmeProtocol.SecondNs, LastPauseNs = 64 * NvmeProtocol.SecondNs;
+
     private NvmeDiscoveryEntry[] _entries = list();
     private ulong _generation;
+    private long _noticeAtNs = long.MaxValue;
+    private long _pauseNs;
 
-    /// <summary>Lets a host that stays connected see changes.</summary>
-    public void Refresh()
+    /// <summary>Tells a host that stays connected of changes.</summary>
+    public void Refresh(long nowNs)
     {
         NvmeDiscoveryEntry[] entries = list();
         if (!entries.AsSpan().SequenceEqual(_entries))
         {
-            _entries = entries;
+            (_entries, _noticeAtNs, _pauseNs) = (entries, nowNs, FirstPauseNs);
             _generation++;
+        }
+
+        if (nowNs >= _noticeAtNs)
+        {
+            _noticeAtNs = _pauseNs > LastPauseNs ? long.MaxValue : nowNs + _pauseNs;
+            _pauseNs *= 4;
+            Notify(NvmeNotices.DiscoveryChanged);
         }
     }
 

@@ -25,6 +25,7 @@ internal static class IdentifyPages
     public static void DiscoveryController(Span<byte> page, ushort id)
     {
         Controller(page, id, "discovery", DiscoveryName);
+        WriteUInt32LittleEndian(page[92..], (uint)NvmeNotices.DiscoveryChanged); // OAES
         page[111] = 2; // CNTRLTYPE
     }
 

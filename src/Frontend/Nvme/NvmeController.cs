@@ -9,6 +9,7 @@ internal enum NvmeNotices : uint
     None = 0,
     NamespaceChanged = 1 << 8,
     PathChanged = 1 << 11,
+    DiscoveryChanged = 1u << 31,
 }
 
 /// <summary>Answers the commands of an admin queue, always at once and without the volume's data.</summary>
@@ -115,16 +116,20 @@ internal abstract class NvmeController(NvmeSession session, ushort id)
     /// <summary>Sends notices now, or when the host next asks for an event.</summary>
     protected void Notify(NvmeNotices notices)
     {
-        // The log to read, the cause, and the type "notice".
-        const uint PathEvent = 0x0c_03_02, NamespaceEvent = 0x04_00_02;
         _pending |= notices;
         NvmeNotices due = _pending & _enabled;
         if (due != NvmeNotices.None && _eventRequest is { } request)
         {
-            bool isOfPath = due.HasFlag(NvmeNotices.PathChanged);
-            _pending &= isOfPath ? ~NvmeNotices.PathChanged : ~NvmeNotices.NamespaceChanged;
+            // The log to read, the cause, and the type "notice".
+            (NvmeNotices sent, uint result) = due switch
+            {
+                NvmeNotices.DiscoveryChanged => (due, 0x70_f0_02u),
+                NvmeNotices.NamespaceChanged => (due, 0x04_00_02u),
+                _ => (NvmeNotices.PathChanged, 0x0c_03_02u),
+            };
+            _pending &= ~sent;
             _eventRequest = null;
-            session.Output.Respond(request, NvmeStatus.Success, isOfPath ? PathEvent : NamespaceEvent);
+            session.Output.Respond(request, NvmeStatus.Success, result);
         }
     }
 

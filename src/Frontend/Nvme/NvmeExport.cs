@@ -45,4 +45,10 @@ public sealed record NvmePath(bool IsOptimized, bool IsFenced, uint KeepAliveMs,
 
 /// <summary>An entry of the discovery log: one subsystem at one node.</summary>
 /// <param name="Address">An IP address without brackets, or a host name.</param>
-public readonly record struct NvmeDiscoveryEntry(Guid Subsystem, ushort Node, string Address, int Port);
+/// <param name="IsSilent">The log does not show it, but a host gets a notice when it changes.</param>
+public readonly record struct NvmeDiscoveryEntry(
+    Guid Subsystem, ushort Node, string Address, int Port, bool IsSilent = false);
+
+/// <summary>A connection that has not proved the volume's secret.</summary>
+/// <param name="Reason">A clause, with "it" for the host.</param>
+public sealed record NvmeFailedProof(string Address, string Reason);

@@ -133,7 +133,7 @@ internal sealed class NvmeSession(INvmeLink link, string address, long beganAtNs
 
         if (Stage == SessionStage.Serving && _io is null)
         {
-            (_controller as DiscoveryController)?.Refresh();
+            (_controller as DiscoveryController)?.Refresh(nowNs);
             _subsystem?.Refresh(nowNs);
             _subsystem?.Controller?.OnTick(nowNs);
         }
@@ -145,6 +145,13 @@ internal sealed class NvmeSession(INvmeLink link, string address, long beganAtNs
         if (IsEnded)
         {
             return;
+        }
+
+        // Linux closes without a word if it has no secret.
+        if (Stage == SessionStage.Authenticating && _key is not null &&
+            _chap is null or { Problem: not null })
+        {
+            _subsystem!.OnProofFailed(new(address, _chap?.Problem ?? "it has offered no secret"));
         }
 
         (Stage, Complaint) = (SessionStage.Ended, Complaint ?? complaint);

@@ -23,6 +23,7 @@ public sealed class NvmeSubsystem(INvmeVolume volume) : IBlockCompletion
     private readonly MachineCheck _machines = new();
     private TaskCompletionSource? _drained;
     private string? _refusedAddress;
+    private NvmeFailedProof? _failedProof;
     private long _answeredAtNs;
     private bool _isCutOff;
 
@@ -54,6 +55,9 @@ public sealed class NvmeSubsystem(INvmeVolume volume) : IBlockCompletion
 
     /// <summary>Where a machine is that was refused since the last call; null for none. Any thread.</summary>
     public string? TakeRefusedAddress() => Interlocked.Exchange(ref _refusedAddress, null);
+
+    /// <summary>The last one since the last call; null for none. Any thread.</summary>
+    public NvmeFailedProof? TakeFailedProof() => Interlocked.Exchange(ref _failedProof, null);
 
     /// <summary>Serves the host's requests from now on.</summary>
     public void Open(NvmeWriter writer, long nowNs)
@@ -118,6 +122,8 @@ public sealed class NvmeSubsystem(INvmeVolume volume) : IBlockCompletion
 
         return isAdmitted;
     }
+
+    internal void OnProofFailed(NvmeFailedProof proof) => _failedProof = proof;
 
     /// <summary>Makes a controller the only one.</summary>
     internal void Add(VolumeController controller)

@@ -40,9 +40,10 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         VolumeServices host, NodeVolumes volumes, Certifier certifier,
         CertificateRenewer certificates, PeerServer server, VoterReconciler voters,
         SynchronizedController control, NodeSettings settings, SnapshotStore store,
-        DuplicateGuard guard, NodeContext context)
+        DuplicateGuard guard, NodeContext context, IRpcClient rpcs)
     {
         Directory = directory;
+        Rpcs = rpcs;
         Metadata = metadata;
         Credentials = credentials;
         Storage = new NodeStorage(this);
@@ -59,13 +60,13 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         CancellationToken ending = _ending.Token;
         ClusterState atStart = volumes.Resume(ending);
         var exchange = new AddressExchange(Identity.Node, Addresses, peers, host.Time);
+        var nvme = new NvmeListener(host, new DiscoveryLog(host, rpcs));
         _following = Task.WhenAll(
             context.WatchAsync("list of volumes", volumes.FollowAsync(atStart, ending), ending),
             context.WatchAsync("list of replicas", host.Replicas.FollowAsync(ending), ending),
             store.RunAsync(loop => context.WatchAsync("store of snapshots", loop, ending), ending),
             context.WatchAsync("search for duplicates", guard.RunAsync(context.OnFault, ending), ending),
-            context.WatchAsync(
-                "NVMe listener", new NvmeListener(host).RunAsync(settings.Nvme, ending), ending),
+            context.WatchAsync("NVMe listener", nvme.RunAsync(settings.Nvme, ending), ending),
             context.WatchAsync(
                 "exchange of addresses", exchange.RunAsync(metadata, settings.Peers, ending), ending));
     }
@@ -85,7 +86,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
     public required NodeWork Work { get; init; }
 
     /// <summary>Puts questions to the cluster's nodes.</summary>
-    public required IRpcClient Rpcs { get; init; }
+    public IRpcClient Rpcs { get; }
 
     /// <summary>The filesystems that are frozen for a snapshot.</summary>
     public required VolumeFreezes Freezes { get; init; }
@@ -291,11 +292,10 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
             directory, metadata, credentials, peers, host, volumes, certifier,
             new CertificateRenewer(identity, credentials, certifier, rotator, host.Events, log, time),
             server, VoterReconciler.Start(metadata, peers, control.SilenceOf, control.LogFaultOf, time, log),
-            control, settings, store, guard, context)
+            control, settings, store, guard, context, rpcs)
         {
             Freezes = freezes,
             Work = agent.Work,
-            Rpcs = rpcs,
         };
     }
 

@@ -46,6 +46,7 @@ internal static class NvmeOperations
             Connect = first is null ? null : ConnectCommand(export, first),
             SecretFingerprint = NvmeSecret.FingerprintOf(export.Key),
             RefusedAddress = observed.AttachmentOf(volume)?.RefusedNvmeAddress,
+            SecretRefusal = observed.AttachmentOf(volume)?.NvmeSecretRefusal,
             Paths = [.. ports.Select(port => PathOf(observed, volume, port))],
         };
     }

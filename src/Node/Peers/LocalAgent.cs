@@ -65,6 +65,7 @@ internal sealed class LocalAgent(
                 ? first.Problem : null,
             Duplicate = Guard.Met,
             HasDevices = volumes.HasDevices,
+            Cuts = Snapshots.CutVolumes(),
             NvmePaths = volumes.Nvme.Report(only),
             Orphans = [.. storage.Orphans.Keys.Order(StringComparer.Ordinal)],
             OrphanBytes = storage.Orphans.Values.Sum(),

@@ -16,6 +16,9 @@ internal interface ILocalSnapshots
     /// <summary>The room that the snapshots of each replica take.</summary>
     IReadOnlyDictionary<ReplicaName, long> OwnBytes();
 
+    /// <summary>The IDs of the volumes of which this node has a cut.</summary>
+    string[] CutVolumes();
+
     /// <summary>What scheduled snapshots may take of a disk together. It does not touch the disk.</summary>
     long ScheduleSpaceOf(DiskView disk);
 }

@@ -212,6 +212,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
             Nbd = _frontends.NbdUri,
             VhostUser = _frontends.VhostUser,
             RefusedNvmeAddress = _nvme?.RefusedAddress,
+            NvmeSecretRefusal = _nvme?.SecretRefusal,
             Scrub = Scrubber.State,
             IsResuming = _isResumed && !IsServed,
             IsLimited = _local.Limiter is { HasHeldBack: true },

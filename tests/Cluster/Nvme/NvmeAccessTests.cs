@@ -1,6 +1,7 @@
 using System.Text;
 using Ublk.Frontend.Nvme;
 using Ublk.Node.Drills.History;
+using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Ublk.Tests.Cluster.Snapshots;
 using Ublk.Tests.Unit.Nvme;
@@ -38,6 +39,30 @@ public sealed class NvmeAccessTests
         Assert.Contains(name, (await alpha.DoAsync("volume", "detach", "db", "--force", "--yes")).Error);
         _ = Assert.ThrowsAny<IOException>(() => io.Exchange([], new byte[1]));
         IsRefusedForGood(beta, name, Host);
+    });
+
+    [Fact]
+    public Task DiscoveryListsWritersFirstAndTellsOfANodesReturn() => RunAsync(async cluster =>
+    {
+        (TestNode alpha, TestNode beta, TestNode gamma) = (cluster.Alpha, cluster.Beta, cluster.Gamma);
+        (string db, string web) = (await beta.ExportAsync("db"), await gamma.ExportAsync("web"));
+        await alpha.KillAsync();
+        string[] wanted =
+        [
+            $"{db} {beta.Address}", $"{web} {gamma.Address}", $"{db} {gamma.Address}",
+            $"{web} {beta.Address}", $"{db} {alpha.Address}", $"{web} {alpha.Address}",
+        ];
+        string[] listed = [];
+        await Wait.UntilAsync(
+            () => Task.FromResult(
+                (listed = [.. Discover(beta, Host)]).SequenceEqual(wanted, StringComparer.Ordinal)),
+            () => string.Join(", ", listed));
+
+        using var host = new BlockingHost(beta.Port());
+        _ = host.Connect(NvmeProtocol.DiscoveryName, Host);
+        _ = host.Ask(Calls.EnableDiscoveryNotices);
+        await alpha.StartAsync();
+        Assert.Equal(0x70f002, BitConverter.ToInt32(host.Ask(Calls.RequestEvent), 8));
     });
 
     [Fact]
@@ -86,6 +111,13 @@ public sealed class NvmeAccessTests
         (await alpha.AskAsync("volume", "attach", "db", "--nvme", Host, "--nbd")).Refused(2, "to itself");
         Assert.Contains(" -S ", (await alpha.DoAsync("volume", "attach", "db", "--nvme", Host)).Output);
 
+        using (var keyless = new BlockingHost(alpha.Port()))
+        {
+            string subsystem = (await alpha.ExportOfAsync("db")).Subsystem;
+            Assert.Equal(0, keyless.TryConnect(subsystem, Host, null).Status);
+        }
+
+        _ = await alpha.TellsAsync("db", "nvme-secret-refused");
         await alpha.DoAsync("support", "--output", archive);
         string shown = (await Qublk.RunAsync(["tar"], alpha.Run, "-xOzf", archive)).Done().Output;
         Assert.Contains(Host, shown);

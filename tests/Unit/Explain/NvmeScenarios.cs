@@ -7,6 +7,9 @@ internal static class NvmeScenarios
 {
     private const string Host = "nqn.2014-08.com.example:host";
 
+    public static NvmeSecretRefusal WrongSecret { get; } =
+        new("192.0.2.1", "its secret is wrong", DateTimeOffset.UnixEpoch);
+
     public static IReadOnlyList<VolumeScenario> All { get; } =
     [
         new("nvme-connected", "healthy", With(2000, Optimized, Inaccessible, Inaccessible)),
@@ -14,6 +17,14 @@ internal static class NvmeScenarios
         new("nvme-by-hand", "healthy", With(5000, Optimized, Unconnected, Unconnected)),
         new("nvme-two-secrets", "healthy", With(2000, Unconnected, Unconnected, Unconnected)
             .With(facts => facts with { WithOtherNvmeSecret = ["web"] })),
+        new("nvme-wrong-secret", "healthy", With(2000, Unconnected, Unconnected, Unconnected)
+            .View(view => view with
+            {
+                Attachment = view.Attachment! with
+                {
+                    Nvme = view.Attachment.Nvme! with { SecretRefusal = WrongSecret },
+                },
+            })),
         new("nvme-on-one-node", "healthy", With(2000, Optimized)),
         new("nvme-writer-unreached", "suspended", With(2000, Unconnected, Inaccessible, Inaccessible)),
         new("nvme-fenced", "suspended", With(2000, Optimized, Fenced, Inaccessible)),

@@ -142,6 +142,7 @@ internal sealed class RandomFacts(int[] choices)
                 : NvmeScenarios.ViewOf(Among(2000, 0), (NvmePathState)Pick(5), (NvmePathState)Pick(5)) with
                 {
                     RefusedAddress = Among(null, "192.0.2.2"),
+                    SecretRefusal = Among(null, NvmeScenarios.WrongSecret),
                 },
             OnQuorumLoss = Among<QuorumLossPolicy?>(null, QuorumLossPolicy.Suspend, QuorumLossPolicy.Error),
         },

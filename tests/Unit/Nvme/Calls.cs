@@ -11,6 +11,8 @@ internal static class Calls
 
     public static NvmeCall EnableNotices { get; } = new(0x09, 0, 0x900ul << 32 | 0x0b);
 
+    public static NvmeCall EnableDiscoveryNotices { get; } = new(0x09, 0, 0x8000_0000ul << 32 | 0x0b);
+
     public static NvmeCall RequestEvent { get; } = new(0x0c, 0);
 
     public static NvmeCall Status { get; } = new(NvmeCall.Fabrics, 4, 0x1cul << 32);

@@ -278,6 +278,41 @@ public sealed class NvmePathTests : IDisposable
         Assert.Equal(log[1300..4300], admin.Ask(Log(0x70, 3000, offset: 1300)).Data);
     }
 
+    [Fact]
+    public void AChangedDiscoveryLogIsAnnouncedAndTheNoticeIsRepeatedAFewTimes()
+    {
+        RigConnection admin = _rig.Dial().Initialize();
+        _ = admin.Ask(NvmeCall.Connect(NvmeProtocol.DiscoveryName, Host, null, 3_600_000));
+
+        // Linux enables only the notices that the field OAES offers.
+        Assert.Equal(0x80, admin.Ask(Identify(1)).Data[95]);
+        _ = admin.Ask(EnableDiscoveryNotices);
+        admin.Send(RequestEvent);
+        Assert.Empty(SecondsOfNotices());
+        _rig.Entries = [new(Guid.Empty, 1, "192.0.2.9", 4420, IsSilent: true)];
+        Assert.Equal([0, 4, 20, 84], SecondsOfNotices());
+        _rig.Entries = [_rig.Entries[0] with { IsSilent = false }];
+        Assert.NotEmpty(SecondsOfNotices());
+
+        List<int> SecondsOfNotices()
+        {
+            List<int> seconds = [];
+            for (int second = 0; second < 600; second++)
+            {
+                _rig.Pass(1);
+                if (admin.Take() is [var notice])
+                {
+                    // nvme-cli's udev rule matches this value.
+                    Assert.Equal(0x70f002ul, notice.Result);
+                    seconds.Add(second);
+                    admin.Send(RequestEvent);
+                }
+            }
+
+            return seconds;
+        }
+    }
+
     public void Dispose() => _rig.Dispose();
 
     private static NvmeCall WriteOf(byte value) => Write(Namespace, 0, [value, .. new byte[511]]);

@@ -64,6 +64,20 @@ public sealed class NvmeSecretTests : IDisposable
         Assert.False(Proves(late, new byte[32]));
     }
 
+    [Fact]
+    public void AWrongSecretAndAMissingOneAreReported()
+    {
+        Assert.False(Proves(Connect(null), [1, .. new byte[31]]));
+        Assert.Equal(
+            new NvmeFailedProof("192.0.2.1", "its secret is wrong"), _rig.Subsystem.TakeFailedProof());
+        Connect(null).Session.End(complaint: null);
+        Assert.Equal("it has offered no secret", _rig.Subsystem.TakeFailedProof()?.Reason);
+        RigConnection right = Connect(null);
+        Assert.True(Proves(right, new byte[32]));
+        right.Session.End(complaint: null);
+        Assert.Null(_rig.Subsystem.TakeFailedProof());
+    }
+
     public void Dispose() => _rig.Dispose();
 
     private static bool Proves(RigConnection host, byte[] key)

@@ -29,6 +29,22 @@ has_paths() {
         { (($1 == 0)) && [[ -z $(ls /sys/class/nvme) ]]; }
 }
 
+# Stands in for nvme-cli's udev rule and for nvmf-autoconnect.service, as docs/integrate/nvme.md sets them up.
+autoconnect_begin() {
+    # shellcheck disable=SC2016 # for the inner shell
+    busybox uevent sh -c '[ "$NVME_AEN" != 0x70f002 ] || nvme connect-all' >/dev/null 2>&1 &
+    autoconnect=$!
+    nvme connect-all
+}
+
+# A connect-all that still runs would add paths again.
+has_left_all() { ! busybox pidof nvme && nvme disconnect-all && has_paths 0; }
+
+autoconnect_end() {
+    kill "$autoconnect"
+    within 60 has_left_all
+}
+
 refusals() { dmesg | grep -c 'Connect command failed' || true; }
 
 has_refusals() { (($(refusals) >= $1)); }

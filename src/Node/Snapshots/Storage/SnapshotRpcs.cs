@@ -2,6 +2,8 @@ using System.Text.Json.Serialization;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Volumes;
+using Ublk.Replication.Runtime;
 using Ublk.Replication.Snapshots;
 
 namespace Ublk.Node.Snapshots.Storage;
@@ -134,6 +136,18 @@ internal sealed record HoldFacts(string Id, StreamPoint Point, long SizeBytes, i
 {
     /// <summary>The length of its file of versions; 0 for a cut.</summary>
     public int VersionsBytes { get; init; }
+
+    public static HoldFacts Of(string id, IFrozenImage image, string mark) =>
+        new(id, default, image.SizeBytes, image.BlockBytes, mark);
+
+    public static HoldFacts Of(string id, ReplicaCut cut, VolumeServices host)
+    {
+        // An older node would refuse a mark with a tag, and all data would be read again.
+        ChangeMark mark = host.Metadata.State.Nodes.Where(node => node.IsMember)
+            .All(node => host.Addresses.LastLevelOf(node) >= ClusterRules.SafeguardsLevel)
+            ? cut.Mark : cut.UntaggedMark;
+        return Of(id, cut, $"{mark}") with { Point = cut.Point };
+    }
 }
 
 /// <summary>What only the coordinator knows of a snapshot.</summary>

@@ -20,13 +20,13 @@ internal sealed partial class SnapshotStore
 
     private IEnumerable<SnapshotLease> Lasting => _leases.Values.Where(lease => lease.End is null);
 
-    private static HoldFacts FactsOf(string id, IFrozenImage image, StreamPoint point, string mark) =>
-        new(id, point, image.SizeBytes, image.BlockBytes, mark);
-
-    // An older node would refuse a mark with a tag, and all data would be read again.
-    private ChangeMark MarkOf(ReplicaCut cut) => host.Metadata.State.Nodes.Where(node => node.IsMember)
-        .All(node => host.Addresses.LastLevelOf(node) >= ClusterRules.SafeguardsLevel)
-        ? cut.Mark : cut.UntaggedMark;
+    public string[] CutVolumes()
+    {
+        lock (_lock)
+        {
+            return [.. from lease in Lasting where lease.Cut is not null select lease.Replica.Volume];
+        }
+    }
 
     private IEnumerable<SnapshotLease> ReadersOf(string snapshot) =>
         Lasting.Where(lease => lease.Cut is null && lease.Files.Id == snapshot);
@@ -54,7 +54,7 @@ internal sealed partial class SnapshotStore
         {
             Disk = disk, Files = files, Volume = request.Volume, Replica = request.Replica,
             Name = request.Name, Image = cut,
-            Facts = FactsOf(request.Id, cut, cut.Point, $"{MarkOf(cut)}"), Since = host.Time.GetUtcNow(),
+            Facts = HoldFacts.Of(request.Id, cut, host), Since = host.Time.GetUtcNow(),
             Shortage = request.Name is null && quota.TemporaryBytes == 0 ? quota.Shortage : null,
         });
     }
@@ -69,7 +69,7 @@ internal sealed partial class SnapshotStore
             Disk = disk, Files = copy.Files, Volume = Current(copy.Record).Volume,
             Replica = copy.Record.Replica,
             Image = repairs ? new RepairingImage(copy, image, nodes, host) : image,
-            Facts = FactsOf(HexIds.NextText(), image, default, copy.Record.Mark) with
+            Facts = HoldFacts.Of(HexIds.NextText(), image, copy.Record.Mark) with
             {
                 VersionsBytes = (int)new FileInfo(copy.Files.Versions).Length,
             },

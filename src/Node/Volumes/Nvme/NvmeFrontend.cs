@@ -22,6 +22,8 @@ internal sealed class NvmeFrontend(VolumeServices host, AttachmentState attachme
     /// <summary>The address of a second machine that was refused lately; null for none.</summary>
     public string? RefusedAddress => _volume?.Refusal?.Address;
 
+    public NvmeSecretRefusal? SecretRefusal => _volume?.SecretRefusal;
+
     public static CommandException InUse(string volume) => new(ExitCode.Busy,
         $"an NVMe host uses volume {volume}",
         $"unmount and disconnect it first, as 'qublk volume show {volume}' says, or use --force");
@@ -63,6 +65,7 @@ internal sealed class NvmeFrontend(VolumeServices host, AttachmentState attachme
     {
         NvmeVolume volume = _volume = host.Nvme.Hold(_checked!);
         volume.Refusal = null; // A new export may be meant for the machine that the last one has refused.
+        volume.SecretRefusal = null;
         var writer = new NvmeWriter(local.Limiter!, local.Pool!, attachment.Namespace!.Value, CanAnswer);
         return volume.Loop.InvokeAsync(() => volume.Subsystem.Open(writer, volume.Loop.NowNs));
     }

@@ -4,7 +4,6 @@ using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Logging;
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Frontend.Nvme;
 using Ublk.Uring;
 using Ublk.Wire;
@@ -13,7 +12,7 @@ using Ublk.Wire.Transport;
 namespace Ublk.Node.Volumes.Nvme;
 
 /// <summary>Accepts the connections of NVMe hosts, and leads each to its volume's loop.</summary>
-internal sealed partial class NvmeListener(VolumeServices host)
+internal sealed partial class NvmeListener(VolumeServices host, DiscoveryLog discovery)
 {
     // A cluster has at most 1,000 nodes, and a controller ID is below 65,520.
     private const uint ControllersOfNode = 64;
@@ -35,6 +34,7 @@ internal sealed partial class NvmeListener(VolumeServices host)
         }
 
         Background.Start("record of NVMe machines", new NvmeMachineRecorder(host).RunAsync(ending), ending);
+        Background.Start("search for silent NVMe nodes", discovery.RunAsync(ending), ending);
         RingTransportOptions options = NvmeServer.TransportOptions with
         {
             BufferGroup = VolumeFrontends.NbdBufferGroup + 1, MaxConnections = NodeLoop.MaxConnections,
@@ -109,7 +109,8 @@ internal sealed partial class NvmeListener(VolumeServices host)
         if (connect.Subsystem == NvmeProtocol.DiscoveryName)
         {
             _ = await TryReadAsync();
-            return client.TryEnter(_discoveries) ? admission with { List = ListOf(connect.Host) } : null;
+            return client.TryEnter(_discoveries)
+                ? admission with { List = await discovery.OpenAsync(connect.Host) } : null;
         }
 
         client.Volume = VolumeOf(host.Metadata.State, connect) is { } known ? host.Nvme.Hold(known) : null;
@@ -135,31 +136,6 @@ internal sealed partial class NvmeListener(VolumeServices host)
     // It waits for no election: if this daemon stopped meanwhile, the host would not notice for a minute.
     private async Task<ClusterState?> TryReadAsync() =>
         host.Nvme.HasLeader ? await host.TryReadAsync(s_readLimit, CancellationToken.None) : null;
-
-    private Func<NvmeDiscoveryEntry[]> ListOf(string nqn)
-    {
-        (ulong Revision, NodeContact[]? Contacts) seen = default;
-        NvmeDiscoveryEntry[] entries = [];
-        return () =>
-        {
-            ClusterState state = host.Metadata.State;
-            if (seen != (state.Revision, host.Addresses.Contacts))
-            {
-                seen = (state.Revision, host.Addresses.Contacts);
-                NvmePort[] ports = [.. NvmePort.All(state, host.Addresses)];
-                entries =
-                [
-                    .. from volume in state.Volumes
-                        where volume.Attachment?.Nvme == nqn
-                        from port in ports.OrderBy(port => port.Node.Id != volume.Attachment!.Node)
-                        select new NvmeDiscoveryEntry(
-                            Guid.Parse(volume.Id), ClusterRules.SlotOf(port.Node.Id), port.Host, port.Port),
-                ];
-            }
-
-            return entries;
-        };
-    }
 
     /// <summary>What one connection holds. One thread uses it at a time.</summary>
     private sealed class Client(IPAddress address)

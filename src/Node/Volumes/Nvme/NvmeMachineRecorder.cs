@@ -26,6 +26,7 @@ internal sealed class NvmeMachineRecorder(VolumeServices host)
             foreach (NvmeVolume volume in host.Nvme.All)
             {
                 ReportRefusal(volume);
+                NoteSecretRefusal(volume);
                 isDone = isDone && await TryRecordAsync(volume, ending);
             }
 
@@ -49,6 +50,19 @@ internal sealed class NvmeMachineRecorder(VolumeServices host)
         else if (volume.Refusal is { } last && host.Time.GetElapsedTime(last.Timestamp) > s_refusalLife)
         {
             volume.Refusal = null;
+        }
+    }
+
+    private void NoteSecretRefusal(NvmeVolume volume)
+    {
+        if (volume.Subsystem.TakeFailedProof() is { } proof)
+        {
+            volume.SecretRefusal = new(proof.Address, proof.Reason, host.Time.GetUtcNow());
+        }
+
+        if (volume.Subsystem.Path is not null)
+        {
+            volume.SecretRefusal = null;
         }
     }
 

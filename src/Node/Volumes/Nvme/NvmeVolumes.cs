@@ -98,6 +98,9 @@ internal sealed class NvmeVolume : INvmeVolume
     /// <summary>Null unless a machine was refused lately.</summary>
     public NvmeRefusal? Refusal { get; set; }
 
+    /// <inheritdoc cref="NvmeView.SecretRefusal"/>
+    public NvmeSecretRefusal? SecretRefusal { get; set; }
+
     /// <summary>The last sighting that the metadata has had.</summary>
     public NvmeSighting? RecordedSighting { get; set; }
 
