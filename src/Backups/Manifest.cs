@@ -50,7 +50,7 @@ internal sealed record Manifest(
     public IReadOnlyList<string> Settings { get; init; } = [];
 
     /// <summary>The volume's labels.</summary>
-    public IReadOnlyDictionary<string, string> Labels => LabelsIn(Settings.Select(one => $"setting {one}"));
+    public IReadOnlyDictionary<string, string> Labels => LabelsOf(Settings);
 
     /// <summary>The bytes of all chunks that are not holes.</summary>
     public long DataBytes => Chunks.Sum(chunk => (long)LengthOf(chunk.Number));
@@ -65,12 +65,16 @@ internal sealed record Manifest(
         ChangeMark.TryParse(rest.Split('\n')[0], out ChangeMark mark) ? mark.Volume : null;
 
     /// <summary>The labels that some lines of a file name. Nothing is checked.</summary>
-    public static Dictionary<string, string> LabelsIn(IEnumerable<string> lines)
+    public static Dictionary<string, string> LabelsIn(IEnumerable<string> lines) => LabelsOf(
+        from line in lines let words = line.Split(' ', 2) where words is ["setting", _] select words[1]);
+
+    /// <summary>The labels among a backup's settings.</summary>
+    public static Dictionary<string, string> LabelsOf(IEnumerable<string> settings)
     {
         Dictionary<string, string> labels = new(StringComparer.Ordinal);
-        foreach (string line in lines)
+        foreach (string setting in settings)
         {
-            if (line.Split(' ') is ["setting", "label", var key, var value])
+            if (setting.Split(' ') is ["label", var key, var value])
             {
                 labels[key] = value;
             }

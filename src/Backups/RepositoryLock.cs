@@ -27,6 +27,7 @@ internal sealed record Attendance(TimeProvider Time, TimeSpan Wait)
 /// </summary>
 internal sealed class RepositoryLock : IAsyncDisposable
 {
+    private static readonly Backoff s_backoff = new(TimeSpan.FromSeconds(0.1), TimeSpan.FromSeconds(3.2));
     private static readonly TimeSpan s_renewal = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan s_releaseLimit = TimeSpan.FromSeconds(10);
     private static readonly Lazy<string> s_space = new(SpaceOfThisProcess);
@@ -176,7 +177,7 @@ internal sealed class RepositoryLock : IAsyncDisposable
             }
 
             // At random, or two prunes would step back for each other for ever.
-            int mostMs = 100 << Math.Min(round, 5);
+            int mostMs = (int)s_backoff.After(round + 1).TotalMilliseconds;
             await Task.Delay(
                 TimeSpan.FromMilliseconds(RandomNumberGenerator.GetInt32(mostMs / 2, mostMs)), _time, ended);
         }

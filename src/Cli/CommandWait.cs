@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Ublk.Cli.Local;
 using Ublk.Common;
+using Ublk.Uring;
 
 namespace Ublk.Cli;
 
@@ -118,19 +119,7 @@ internal sealed class CommandWait : IDisposable
     /// <returns>What it saw last; still pending if the patience is over.</returns>
     public Task<T> BrieflyAsync<T>(Func<Task<T>> look, Func<T, bool> isPending, TimeSpan patience) =>
         LimitAsync(
-            async ended =>
-            {
-                TimeProvider time = _session.Context.Time;
-                long start = time.GetTimestamp();
-                T now = await look();
-                while (isPending(now) && time.GetElapsedTime(start) < patience)
-                {
-                    await Task.Delay(s_lookPause, time, ended);
-                    now = await look();
-                }
-
-                return now;
-            },
+            ended => Polling.AskAsync(look, isPending, s_lookPause, patience, _session.Context.Time, ended),
             () => "another change may be under way, see 'qublk status'");
 
     private static Option<long> TimeoutOption()

@@ -86,11 +86,10 @@ internal static class ChildProcess
         }
 
         Task pipes = PumpAsync();
-        await process.WaitForExitAsync(CancellationToken.None).WaitAsync(limit, time, cancellationToken)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await process.WaitForExitAsync(CancellationToken.None)
+            .WaitAtMostAsync(limit, time, cancellationToken);
         int? code = process.HasExited ? process.ExitCode : Kill(process);
-        await pipes.WaitAsync(keep == AllOutput ? limit : s_outputGrace, time, cancellationToken)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await pipes.WaitAtMostAsync(keep == AllOutput ? limit : s_outputGrace, time, cancellationToken);
         cancellationToken.ThrowIfCancellationRequested();
         return new ChildResult(code, TextOf(output), TextOf(error));
     }

@@ -35,11 +35,8 @@ public static class ContainerLayer
             mount ??= PathStatus.MountOf(at);
         }
 
-        // A line begins with the mount's number, its parent, its device, its source directory and its target.
         // No tmpfs lasts: neither the /tmp that Podman gives a container, nor a part of the host's /run.
-        string line = File.ReadLines("/proc/self/mountinfo")
-            .FirstOrDefault(one => one.StartsWith($"{mount} ", StringComparison.Ordinal), "");
-        return line.Split(' ') is [_, _, _, _, var target, ..] &&
-            (target == "/" || line.Contains(" - tmpfs ", StringComparison.Ordinal));
+        return MountInfo.All().FirstOrDefault(one => one.Id == $"{mount}") is
+            { Target: "/" } or { Type: "tmpfs" };
     }
 }

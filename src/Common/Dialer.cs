@@ -37,8 +37,7 @@ internal sealed class Dialer(Func<Stream, Task<Stream>> greet) : IDisposable
         {
             Handshake? joined = Volatile.Read(ref _untaken);
             Handshake handshake = joined ?? await BeginAsync(peer, cancellationToken);
-            await ((Task)handshake.Done).WaitAsync(WaitLimit, TimeProvider.System, cancellationToken)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await handshake.Done.WaitAtMostAsync(WaitLimit, TimeProvider.System, cancellationToken);
             cancellationToken.ThrowIfCancellationRequested();
             if (!handshake.Done.IsCompleted)
             {

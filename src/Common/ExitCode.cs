@@ -62,6 +62,10 @@ internal sealed class CommandException(ExitCode code, string problem, string? ad
     /// <summary>One of <see cref="Reasons"/>; null if the exit code says all that is known.</summary>
     public string? Reason { get; init; }
 
+    /// <summary>A request is refused for the present state of things, before it has had any effect.</summary>
+    public static CommandException Unchanged(string problem, string? advice = null) =>
+        new(ExitCode.Busy, $"nothing was changed: {problem}", advice);
+
     /// <summary>The same error with further advice, after any that it has.</summary>
     public CommandException WithAdvice(string more) =>
         new(Code, Problem, Advice is null ? more : $"{Advice}; {more}") { Reason = Reason };

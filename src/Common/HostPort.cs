@@ -24,6 +24,14 @@ internal static class HostPort
     /// <summary>The host of a checked address, with the brackets of IPv6.</summary>
     public static string HostOf(string address) => address[..address.LastIndexOf(':')];
 
+    /// <summary>Whether a listener at this address accepts connections at all of its host's.</summary>
+    public static bool IsWildcard(IPAddress address) =>
+        address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any);
+
+    /// <summary>The same for a text, with or without a port.</summary>
+    public static bool IsWildcard(string address) =>
+        IPEndPoint.TryParse(address, out IPEndPoint? parsed) && IsWildcard(parsed.Address);
+
     /// <summary>Parses an address.</summary>
     /// <param name="endPoint">The result; equal texts give equal endpoints.</param>
     public static bool TryParse(string text, [NotNullWhen(true)] out EndPoint? endPoint)

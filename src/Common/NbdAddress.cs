@@ -68,8 +68,7 @@ internal sealed record NbdAddress(string? SocketPath, string Host, int Port)
     /// <param name="node">The node's address as HOST:PORT; null if it is not known.</param>
     public NbdAddress OnNode(string? node)
     {
-        if (!IPAddress.TryParse(Host, out IPAddress? number) ||
-            !(number.Equals(IPAddress.Any) || number.Equals(IPAddress.IPv6Any)))
+        if (!IPAddress.TryParse(Host, out IPAddress? number) || !HostPort.IsWildcard(number))
         {
             return this;
         }

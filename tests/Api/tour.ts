@@ -243,7 +243,10 @@ async function replicas() {
 
 async function drills() {
   await ok(() => api.GET("/v1/what-if"), (plan) => plan.losses.length === daemons.length);
-  await ok(() => api.GET("/v1/nodes/{name}/what-if", of(alpha.name)), (plan) => plan.losses.length === 1);
+  await ok(
+    () => api.GET("/v1/nodes/{name}/what-if", of(alpha.name)),
+    (plan) => plan.losses.flatMap((loss) => loss.volumes).some((fate) => fate.outcome === "stops"),
+  );
   assert((await ok(() => api.POST("/v1/drills/stop", { body: { forbids: true } }))).forbiddenOn.length > 0);
   await ok(() => api.POST("/v1/drills/allow"), (all) => all.forbiddenOn.length === 0);
   const { id } = await ok(

@@ -1,4 +1,3 @@
-using System.Net;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata.Nvme;
@@ -101,8 +100,7 @@ internal static class Frontends
     // address is of IPv6 and the export is not (NbdAddress.OnNode).
     private static bool IsAt(NbdAddress now, NbdAddress wanted, string nodeHost)
     {
-        bool isEverywhere = IPAddress.TryParse(wanted.Host, out IPAddress? number) &&
-            (number.Equals(IPAddress.Any) || number.Equals(IPAddress.IPv6Any));
+        bool isEverywhere = HostPort.IsWildcard(wanted.Host);
         bool isShownByName = nodeHost.Contains(':') && !wanted.Host.Contains(':');
         return now.SocketPath == wanted.SocketPath && (wanted.Port == 0 || wanted.Port == now.Port) &&
             (now.Host == wanted.Host || (isEverywhere && (now.Host == nodeHost || isShownByName)));

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Ublk.Backups;
 using Ublk.Cli.Apply;
 using Ublk.Cli.Volume;
 using Ublk.Common;
@@ -10,8 +11,6 @@ namespace Ublk.Cli.Backup;
 /// <summary>A volume's settings as a backup keeps them: with the keys and words of a volume file.</summary>
 internal static class BackedUpSettings
 {
-    private const string Label = "label";
-
     // A copy is not the original's claim, whose namespace could otherwise restore all that is written to the
     // copy. An order to repair was meant for the original too.
     private static readonly string[] s_notInherited =
@@ -23,20 +22,21 @@ internal static class BackedUpSettings
         $"{VolumeKeys.Checksums} {(volume.HasChecksums ? "true" : "false")}",
         .. VolumeSetting.All.Where(one => one.IsExported(volume))
             .Select(one => $"{one.Key} {one.WordOf(volume)}"),
-        .. volume.Labels?.Select(label => $"{Label} {label.Key} {label.Value}") ?? [],
+        .. volume.Labels?.Select(label => $"label {label.Key} {label.Value}") ?? [],
     ];
 
     /// <summary>Completes what an operator has asked for. Keys of a later release are left out.</summary>
     public static VolumeSpec Under(VolumeSpec wanted, IReadOnlyList<string> lines)
     {
         var (json, labels) = (new JsonObject { [VolumeKeys.Name] = wanted.Name }, new JsonObject());
+        foreach (var label in Manifest.LabelsOf(lines).Where(one => !s_notInherited.Contains(one.Key)))
+        {
+            labels[label.Key] = label.Value;
+        }
+
         foreach (string[] words in lines.Select(line => line.Split(' ')))
         {
-            if (words is [Label, var key, var text] && !s_notInherited.Contains(key))
-            {
-                labels[key] = text;
-            }
-            else if (words is [var known, var word] && (VolumeSetting.All.Any(one => one.Key == known) ||
+            if (words is [var known, var word] && (VolumeSetting.All.Any(one => one.Key == known) ||
                 known is VolumeKeys.Replicas or VolumeKeys.Quorum or VolumeKeys.Checksums))
             {
                 json[known] = word;

@@ -129,7 +129,7 @@ internal static class DiskAddCommand
 
         if (ContainerLayer.IsPresent && !PodDisk.IsMountedAtStart(path, layout))
         {
-            throw DiskSetup.Refusal($"the next container would not mount {path}",
+            throw CommandException.Unchanged($"the next container would not mount {path}",
                 "mount a filesystem on the host and add its directory, or use the chart's daemon.diskFile");
         }
 
@@ -144,7 +144,7 @@ internal static class DiskAddCommand
             given is null or "" ? given : Path.TrimEndingDirectorySeparator(Path.GetFullPath(given));
         if (path == "" || path?.Any(letter => char.IsWhiteSpace(letter) || letter == '\\') == true)
         {
-            throw DiskSetup.Refusal(
+            throw CommandException.Unchanged(
                 $"'{path}' is empty, or has a blank or a backslash", "choose another path");
         }
 
@@ -161,7 +161,8 @@ internal static class DiskAddCommand
         }
         catch (IOException taken) when (taken.HResult == Errno.EAGAIN)
         {
-            throw DiskSetup.Refusal("another 'disk add' is running on this host", "wait until it has ended");
+            throw CommandException.Unchanged(
+                "another 'disk add' is running on this host", "wait until it has ended");
         }
     }
 
@@ -187,7 +188,7 @@ internal static class DiskAddCommand
             long needed = (long)(bytes / factor * 1.05) + (128 << 20);
             if (sizeBytes < needed)
             {
-                throw DiskSetup.Refusal(
+                throw CommandException.Unchanged(
                     $"the replicas on disk {name} have {Sizes.Format(bytes)}, and would not fit",
                     $"give at least --size {(needed >> 30) + 1}G");
             }

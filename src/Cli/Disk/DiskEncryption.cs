@@ -35,14 +35,14 @@ internal sealed class DiskEncryption(string disk, string[]? line, string? givenK
     {
         if (DiskSetup.HasSystemd && !File.Exists(Generator))
         {
-            throw DiskSetup.Refusal(
+            throw CommandException.Unchanged(
                 "this host cannot unlock a disk at its boot", "install the package systemd-cryptsetup");
         }
 
         if (line is null &&
             (BootTable.Crypttab.LineOf(0, Name) is not null || (isNew && Path.Exists(Device))))
         {
-            throw DiskSetup.Refusal(
+            throw CommandException.Unchanged(
                 $"{Device} exists, or has a line in {BootTable.Crypttab.FilePath}", "choose another --name");
         }
 
@@ -96,7 +96,7 @@ internal sealed class DiskEncryption(string disk, string[]? line, string? givenK
 
         if (!DiskDevice.At(raw)!.IsHeldBy(open))
         {
-            throw DiskSetup.Refusal(
+            throw CommandException.Unchanged(
                 $"{Device} belongs to another device", $"see which: cryptsetup status {Name}");
         }
 
@@ -110,7 +110,7 @@ internal sealed class DiskEncryption(string disk, string[]? line, string? givenK
         DiskSignature[] found = isNew ? [] : await programs.SignaturesOfAsync(Device);
         if (found is not ([] or [{ IsOwn: true }]))
         {
-            throw DiskSetup.Refusal(
+            throw CommandException.Unchanged(
                 $"{Device} has a signature that 'disk add' has not made: {found[0].Type}",
                 "to use its data, unlock and mount it yourself, and add its directory");
         }

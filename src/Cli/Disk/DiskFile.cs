@@ -28,7 +28,7 @@ internal sealed class DiskFile(string path, DiskPrograms programs)
     {
         if (FileFacts.At(path)?.SizeBytes is { } now && now > sizeBytes)
         {
-            throw DiskSetup.Refusal(
+            throw CommandException.Unchanged(
                 $"{path} has {Sizes.Format(now)}, and a disk cannot shrink", "leave out --size");
         }
 
@@ -42,7 +42,7 @@ internal sealed class DiskFile(string path, DiskPrograms programs)
         var host = new DriveInfo(directory);
         if (host.DriveFormat is not ("ext4" or "xfs"))
         {
-            throw DiskSetup.Refusal(
+            throw CommandException.Unchanged(
                 $"{directory} is on {host.DriveFormat}, which cannot guarantee the space of a disk in a file",
                 "choose a path on ext4 or XFS, or add a blank device, such as a volume of LVM or ZFS");
         }
@@ -59,7 +59,7 @@ internal sealed class DiskFile(string path, DiskPrograms programs)
         if (sizeBytes > most)
         {
             string later = hasReplicas ? ", and grow the file when the replicas have moved" : "";
-            throw DiskSetup.Refusal(
+            throw CommandException.Unchanged(
                 $"{path} cannot have {Sizes.Format(sizeBytes)}: its filesystem has " +
                 $"{Sizes.Format(host.AvailableFreeSpace)} free, and must keep {Sizes.Format(spare)}" +
                 (promised > 0 ? $" and the {Sizes.Format(promised)} that are promised to replicas" : ""),

@@ -34,7 +34,7 @@ internal sealed class DiskOwner(string path, ClusterView cluster, DiskPrograms p
         {
             // After a power cut, only a replay of its log may make it readable.
             string problem = (failure as CommandException)?.Problem ?? failure.Message;
-            throw DiskSetup.Refusal($"{path} cannot be read without writing to it ({problem})",
+            throw CommandException.Unchanged($"{path} cannot be read without writing to it ({problem})",
                 "if no other host uses it, mount it yourself, and repeat the command");
         }
         finally
@@ -70,7 +70,7 @@ internal sealed class DiskOwner(string path, ClusterView cluster, DiskPrograms p
         }
     }
 
-    private CommandException Refusal(string owner, DirectoryInfo folder) => DiskSetup.Refusal(
+    private CommandException Refusal(string owner, DirectoryInfo folder) => CommandException.Unchanged(
         $"{path} is a disk of {owner}, and may hold the last copies of volumes",
         "add another disk; or, if no other host uses this one, mount it and move its folder " +
         $"{folder.Name} away");

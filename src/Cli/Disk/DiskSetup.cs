@@ -35,9 +35,6 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
     public static bool HasSystemd =>
         Directory.Exists("/run/systemd/system") && BootTable.Fstab.FilePath == "/etc/fstab";
 
-    public static CommandException Refusal(string problem, string advice) =>
-        new(ExitCode.Busy, $"nothing was changed: {problem}", advice);
-
     /// <summary>Follows links, because systemd knows mounts only by their real paths.</summary>
     public static string RealPathOf(string path) => Mount.Resolved(
         new FileInfo(path).LinkTarget is null ? path : File.ResolveLinkTarget(path, true)!.FullName);
@@ -68,7 +65,8 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
             request = request with { Name = name, Path = DirectoryFor(name) };
             if (disks.Any(disk => disk.Name == name))
             {
-                throw Refusal($"this node has a disk {name} already", "choose another --name");
+                throw CommandException.Unchanged(
+                    $"this node has a disk {name} already", "choose another --name");
             }
 
             _ = await session.Cluster.CallAsync(
@@ -117,19 +115,19 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
             (Directory.EnumerateFileSystemEntries(directory).Any() ||
                 PathStatus.DeviceOf(directory) != PathStatus.DeviceOf(directory + "/.."))))
         {
-            throw Refusal($"{directory} is in use", "choose another --mount-at");
+            throw CommandException.Unchanged($"{directory} is in use", "choose another --mount-at");
         }
 
         if (BootTable.Fstab.LineOf(1, directory) is [var other, ..] && other != source)
         {
-            throw Refusal($"{BootTable.Fstab.FilePath} has a line for {directory}",
+            throw CommandException.Unchanged($"{BootTable.Fstab.FilePath} has a line for {directory}",
                 "delete that, or choose another --mount-at");
         }
     }
 
     private string DirectoryFor(string name) => layout.MountAt ?? Path.Combine(MountRoot, name);
 
-    private CommandException ForeignFile() => Refusal(
+    private CommandException ForeignFile() => CommandException.Unchanged(
         $"{path} exists, and is not a disk that 'disk add' has made", "name a file that does not exist");
 
     // A command was interrupted before its last step.
@@ -150,7 +148,7 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
         {
             if (layout.IsEncrypted && !own.IsEncrypted)
             {
-                throw Refusal($"{path} is a disk without encryption",
+                throw CommandException.Unchanged($"{path} is a disk without encryption",
                     "add another disk with --encrypt, and name this one in --replaces");
             }
 
@@ -160,7 +158,7 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
         if ((_device ?? throw ForeignFile()).ObstacleOf(mounts, await programs.LoopsOfAsync(path), signatures)
             is var (obstacle, advice))
         {
-            throw Refusal($"{path} {obstacle}", advice);
+            throw CommandException.Unchanged($"{path} {obstacle}", advice);
         }
 
         return true;
@@ -172,7 +170,7 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
         RequireUnused(directory);
         if ($"{path}/".StartsWith($"{directory}/", StringComparison.Ordinal))
         {
-            throw Refusal($"{path} would be hidden by its own mount at {directory}",
+            throw CommandException.Unchanged($"{path} would be hidden by its own mount at {directory}",
                 "name another file, such as one that ends in .img");
         }
 
@@ -180,7 +178,8 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
         luks?.RequirePossible(isNew: true);
         if (BootTable.Fstab.LineOf(0, luks?.Device ?? path) is [var source, ..])
         {
-            throw Refusal($"{BootTable.Fstab.FilePath} has a line for {source}", "delete that first");
+            throw CommandException.Unchanged(
+                $"{BootTable.Fstab.FilePath} has a line for {source}", "delete that first");
         }
 
         _ = await programs.RunAsync("mkfs.xfs", "-V");
@@ -285,7 +284,7 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
         string? number = PathStatus.BlockDeviceAt(device);
         if (layout.MountAt is { } wanted && wanted != directory && PathStatus.DeviceOf(wanted) != number)
         {
-            throw Refusal($"{path} has the mount point {directory}",
+            throw CommandException.Unchanged($"{path} has the mount point {directory}",
                 $"leave out --mount-at, or unmount it and delete its line from {BootTable.Fstab.FilePath}");
         }
 

@@ -5,6 +5,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Csi;
 using Ublk.Csi.Daemons;
+using Ublk.Wire;
 
 namespace Ublk.Cli.Disk;
 
@@ -15,8 +16,7 @@ internal sealed class PodDisk(string size, ILogger log, TimeProvider time) : IPo
 
     private const string Name = "pool";
 
-    private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_rest = TimeSpan.FromMinutes(1);
+    private static readonly Backoff s_backoff = new(TimeSpan.FromSeconds(1), TimeSpan.FromMinutes(1));
 
     // A variable, so that a command which an operator runs in the pod sees it too.
     private static string? Size => Environment.GetEnvironmentVariable("DISK_FILE_SIZE");
@@ -51,10 +51,12 @@ internal sealed class PodDisk(string size, ILogger log, TimeProvider time) : IPo
     {
         string[] command =
             ["disk", "add", FilePath, "--size", size, "--replaces", DiskRecord.FirstName, "--no-wait"];
-        for (TimeSpan pause = s_pause; ; pause = pause < s_rest ? pause * 2 : pause)
+        var waiting = new FailureLog(log, "the disk of daemon.diskFile waits");
+        for (int attempt = 1; ; attempt++)
         {
             // The command would end an operator's drain.
-            if ((await OwnNodeAsync(daemon, ending)).DiskOf(Name) is { IsDraining: true })
+            NodeView node = await OwnNode.WaitAsync(daemon, needsLeader: true, waiting, time, ending);
+            if (node.DiskOf(Name) is { IsDraining: true })
             {
                 return;
             }
@@ -67,29 +69,7 @@ internal sealed class PodDisk(string size, ILogger log, TimeProvider time) : IPo
             }
 
             log.Said($"the disk of daemon.diskFile is not ready: {result.Error.Trim()}");
-            await Task.Delay(pause, time, ending);
-        }
-    }
-
-    // Without a leader, the daemon shows what it knew before its restart.
-    private async Task<NodeView> OwnNodeAsync(AdminClient daemon, CancellationToken ending)
-    {
-        var failures = new FailureLog(log, "the disk of daemon.diskFile waits");
-        while (true)
-        {
-            await Task.Delay(s_pause, time, ending);
-            try
-            {
-                if (await daemon.CallAsync(ClusterApi.Status, ending) is { Leader: not null } cluster &&
-                    cluster.Nodes.FirstOrDefault(one => one.Name == cluster.Node) is { } node)
-                {
-                    return node;
-                }
-            }
-            catch (Exception failure) when (ExitCodes.Of(failure) is not null)
-            {
-                failures.Tell(failure.Message);
-            }
+            await Task.Delay(s_backoff.After(attempt), time, ending);
         }
     }
 }

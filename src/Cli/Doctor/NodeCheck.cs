@@ -17,8 +17,7 @@ internal static class NodeCheck
         using var limit = new CancellationTokenSource(s_limit, time);
         try
         {
-            ClusterView cluster = await status(limit.Token);
-            return cluster.Nodes.FirstOrDefault(node => node.Name == cluster.Node);
+            return (await status(limit.Token)).OwnNode();
         }
         catch (Exception failure) when (
             failure is OperationCanceledException || ExitCodes.Of(failure) is not null)

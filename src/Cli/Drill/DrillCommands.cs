@@ -60,24 +60,23 @@ internal static class DrillCommands
         {
             var stop = new DrillStop(session.Value(all));
             bool hasAgent = !session.Cluster.IsRemote && await StopAgentAsync(session, stop);
-            DrillsView? view = null;
-            for (int attempt = 1; view is null; attempt++)
-            {
-                try
-                {
-                    view = await session.Cluster.CallAsync(DrillApi.StopDrill, stop, session.Ended);
-                }
-                catch (CommandException failure) when (hasAgent)
-                {
-                    // A daemon that the fault kept down is starting now.
-                    if (attempt == 30)
-                    {
-                        throw new CommandException(failure.Code,
-                            $"the agent has ended its fault, but no other node was told: {failure.Message}");
-                    }
 
-                    await Task.Delay(TimeSpan.FromMilliseconds(500), session.Context.Time, session.Ended);
-                }
+            // A daemon that the fault kept down is starting now.
+            var retry = new Retry(TimeSpan.FromMilliseconds(500), session.Context.Time)
+            {
+                Limit = TimeSpan.FromSeconds(hasAgent ? 15 : 0),
+            };
+            DrillsView view;
+            try
+            {
+                view = await retry.CallAsync(
+                    () => session.Cluster.CallAsync(DrillApi.StopDrill, stop, session.Ended),
+                    failure => failure is CommandException, session.Ended);
+            }
+            catch (CommandException failure) when (hasAgent)
+            {
+                throw new CommandException(failure.Code,
+                    $"the agent has ended its fault, but no other node was told: {failure.Message}");
             }
 
             return await StoppedAsync(session, stop, view);

@@ -191,21 +191,15 @@ internal sealed class QemuImage : IFrozenImage
 
     private async Task ConnectAsync(string socket, TimeProvider time, CancellationToken cancellationToken)
     {
-        while (_client is null)
+        try
         {
-            try
-            {
-                _client = await NbdClient.ConnectAsync(socket, "", cancellationToken);
-            }
-            catch (IOException)
-            {
-                if (_server.HasExited)
-                {
-                    throw Unreadable(_path, Driver, await _complaints);
-                }
-
-                await Task.Delay(Polling.Interval, time, cancellationToken);
-            }
+            _client = await new Retry(Polling.Interval, time).CallAsync(
+                () => NbdClient.ConnectAsync(socket, "", cancellationToken),
+                failure => failure is IOException && !_server.HasExited, cancellationToken);
+        }
+        catch (IOException)
+        {
+            throw Unreadable(_path, Driver, await _complaints);
         }
     }
 

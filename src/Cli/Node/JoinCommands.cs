@@ -194,7 +194,7 @@ internal sealed class JoinCommands
             refused.Code == ExitCode.Busy && session.Value(Idempotency.IfNotExists))
         {
             ClusterView cluster = await session.Cluster.CallAsync(ClusterApi.Status, session.Ended);
-            if (cluster.Nodes.FirstOrDefault(one => one.Name == cluster.Node) is not { } node)
+            if (cluster.OwnNode() is not { } node)
             {
                 throw;
             }

@@ -81,7 +81,7 @@ internal static class ServeCommand
             "'never' (default: 10m)"),
         Setting("orphans", "How long the files of a replica that was rebuilt elsewhere are kept, or " +
             "'never' (default: 7d)"),
-        Setting("snapshot-room", "How much of the data directory's filesystem snapshots may take: a " +
+        Setting("snapshot-room", "How much of each disk snapshots may take: a " +
             "percentage or a size (default: 20%)"),
         Setting("keep-free", "How much of the data directory's filesystem is promised to no replica: a " +
             "percentage or a size (default: 0%)"),

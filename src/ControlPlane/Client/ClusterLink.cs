@@ -38,8 +38,7 @@ internal sealed class ClusterLink(AccessFile file, TimeProvider time) : IAdminLi
 
                 Task any = Task.WhenAny(running);
                 bool mayGoOn = begun + 1 < count && !(begun == 0 && _isChosen);
-                await any.WaitAsync(mayGoOn ? s_headStart : Timeout.InfiniteTimeSpan, time, race.Token)
-                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await any.WaitAtMostAsync(mayGoOn ? s_headStart : Timeout.InfiniteTimeSpan, time, race.Token);
                 cancellationToken.ThrowIfCancellationRequested();
                 if (running.Find(one => one.IsCompleted) is { } ended)
                 {

@@ -261,6 +261,10 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>True while a backup or a snapshot makes its writes preserve old data; else absent.</summary>
     public bool? HasCut { get; init; }
 
+    /// <summary>Whether it is attached to a node, alone or together with another.</summary>
+    public bool IsAttachedTo(string node) => Sharing is { } both
+        ? both.Source.Node == node || both.Destination.Node == node : Attachment?.Node == node;
+
     /// <summary>The space that its data takes on one replica; null if no complete replica answers.</summary>
     public long? UsedBytes() => Replicas.Where(one => one.MissingRegions == 0).Max(one => one.AllocatedBytes);
 }

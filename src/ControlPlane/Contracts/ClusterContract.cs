@@ -42,6 +42,9 @@ internal sealed record ClusterView
 
     /// <summary>This node's running and recently finished jobs.</summary>
     public required IReadOnlyList<JobView> Jobs { get; init; }
+
+    /// <summary>The node that was asked; null if it belongs to no cluster.</summary>
+    public NodeView? OwnNode() => Nodes.FirstOrDefault(node => node.Name == Node);
 }
 
 /// <summary>What is left to do after the authority was replaced.</summary>

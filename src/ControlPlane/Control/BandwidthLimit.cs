@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.Uring;
 
 namespace Ublk.ControlPlane.Control;
 
@@ -28,11 +29,7 @@ internal sealed class BandwidthLimit(long bytesPerSecond, TimeProvider time)
     {
         await _turns.RunAsync(async () =>
         {
-            while (bytesPerSecond > 0 && Add(0) < 0)
-            {
-                await Task.Delay(s_lookPause, time, ended);
-            }
-
+            await Polling.WhileAsync(() => bytesPerSecond > 0 && Add(0) < 0, s_lookPause, time, ended);
             _ = Add(-mostBytes);
         });
         int bytes = await request();

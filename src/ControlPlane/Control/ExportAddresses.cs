@@ -30,9 +30,7 @@ internal sealed class ExportAddresses(IReadOnlyList<VolumeRecord> volumes)
 
     private static bool Collide(string one, string other) => one == other ||
         (HostPort.TryParse(one, out _) && HostPort.TryParse(other, out _) && PortOf(one) == PortOf(other) &&
-            (IsWildcard(one) || IsWildcard(other)));
+            (HostPort.IsWildcard(one) || HostPort.IsWildcard(other)));
 
     private static string PortOf(string address) => address[address.LastIndexOf(':')..];
-
-    private static bool IsWildcard(string address) => HostPort.HostOf(address) is "0.0.0.0" or "[::]";
 }

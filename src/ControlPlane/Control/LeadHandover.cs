@@ -1,4 +1,5 @@
 using Ublk.ControlPlane.Metadata;
+using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Control;
 
@@ -8,12 +9,11 @@ namespace Ublk.ControlPlane.Control;
 /// </summary>
 internal sealed class LeadHandover(uint self, NodeWatch nodes, LinkWatch links)
 {
-    // An election may choose a voter that is no better, so the pause doubles from 10 s to 21 minutes.
-    private const long ShortestPauseMs = 10_000;
-    private const int MostDoublings = 7;
-
     // After an hour without a resignation, the pause is the shortest again.
     private const long QuietMs = 3_600_000;
+
+    // An election may choose a voter that is no better.
+    private static readonly Backoff s_backoff = new(TimeSpan.FromSeconds(10), TimeSpan.FromSeconds(1280));
 
     private (int Count, long AtMs) _last;
 
@@ -23,7 +23,7 @@ internal sealed class LeadHandover(uint self, NodeWatch nodes, LinkWatch links)
         long nowMs = moment.NowMs;
         int count = nowMs - _last.AtMs < QuietMs ? _last.Count : 0;
         if (links.LastingOf(self).ToArray() is not [var first, ..] broken ||
-            (count > 0 && nowMs - _last.AtMs < ShortestPauseMs << Math.Min(count - 1, MostDoublings)))
+            (count > 0 && nowMs - _last.AtMs < s_backoff.After(count).TotalMilliseconds))
         {
             return null;
         }

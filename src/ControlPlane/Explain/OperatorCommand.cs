@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using static Ublk.Uring.ShellWord;
@@ -113,8 +114,7 @@ internal static class OperatorCommand
         {
             null => "",
             ['/', ..] path => $" --nbd {Quote(path)}",
-            var address when address.StartsWith("0.0.0.0:", StringComparison.Ordinal) ||
-                address.StartsWith("[::]:", StringComparison.Ordinal) => $" --nbd {Quote(address)}",
+            var address when HostPort.IsWildcard(address) => $" --nbd {Quote(address)}",
             _ => " --nbd",
         };
         string device = former switch

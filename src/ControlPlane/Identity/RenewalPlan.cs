@@ -1,4 +1,5 @@
 using System.Security.Cryptography.X509Certificates;
+using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Identity;
 
@@ -67,8 +68,7 @@ internal sealed class RenewalPlan
         TimeSpan longest = now >= life.EndsAt ? s_longestPauseAfterEnd
             : TimeSpan.FromTicks(Math.Clamp(
                 life.Length.Ticks / PausesInLife, s_shortestPause.Ticks, s_longestPause.Ticks));
-        TimeSpan doubled = s_shortestPause * Math.Pow(2, Math.Min(last.Count - 1, 12));
-        return doubled < longest ? doubled : longest;
+        return new Backoff(s_shortestPause, longest).After(last.Count);
     }
 
     private sealed record Failure(string Problem, DateTimeOffset Since, DateTimeOffset At, int Count);

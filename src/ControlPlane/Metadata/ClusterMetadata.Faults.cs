@@ -1,6 +1,7 @@
 using System.Net.Sockets;
 using Ublk.Common;
 using Ublk.ControlPlane.Raft;
+using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -14,7 +15,7 @@ internal sealed partial class ClusterMetadata
     private const long RoomBytes = 2 << 20;
 
     // Each attempt reads and applies the whole log.
-    private static readonly TimeSpan s_longestRetryPause = TimeSpan.FromSeconds(30);
+    private static readonly Backoff s_logBackoff = new(TimeSpan.FromSeconds(2), TimeSpan.FromSeconds(30));
 
     private volatile LogFault? _fault;
     private volatile LogFault? _invitationFault;
@@ -80,10 +81,10 @@ internal sealed partial class ClusterMetadata
 
     private async Task RetryLogAsync()
     {
-        TimeSpan pause = s_longestPause;
+        int attempts = 0;
         while (true)
         {
-            await PauseAsync(pause, _ending.Token);
+            await PauseAsync(s_logBackoff.After(attempts + 1), _ending.Token);
             if (Voters.Count != 2)
             {
                 _invitationFault = null;
@@ -91,12 +92,12 @@ internal sealed partial class ClusterMetadata
 
             if (_fault is null)
             {
-                pause = s_longestPause;
+                attempts = 0;
             }
             else if (_files.HasRoom(RoomBytes))
             {
                 await InTurnAsync(TryLogAsync, _ending.Token);
-                pause = pause * 2 < s_longestRetryPause ? pause * 2 : s_longestRetryPause;
+                attempts++;
             }
         }
     }

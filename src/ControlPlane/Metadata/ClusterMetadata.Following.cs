@@ -29,8 +29,7 @@ internal sealed partial class ClusterMetadata
     private async Task FollowAsync()
     {
         CancellationToken ending = _ending.Token;
-        TimeSpan pause = s_shortestPause;
-        int rounds = 0;
+        int rounds = 0, failures = 0;
         while (!ending.IsCancellationRequested)
         {
             if (IsVoter)
@@ -57,10 +56,8 @@ internal sealed partial class ClusterMetadata
             }
             else
             {
-                bool hasFollowed = await FollowSomebodyAsync(ending);
-                pause = hasFollowed ? s_shortestPause : pause;
-                await PauseAsync(pause, ending);
-                pause = pause * 2 < s_longestPause ? pause * 2 : s_longestPause;
+                failures = await FollowSomebodyAsync(ending) ? 1 : failures + 1;
+                await PauseAsync(s_backoff.After(failures), ending);
             }
         }
     }

@@ -201,7 +201,7 @@ internal sealed partial class ClusterMetadata
             }
             catch (MetadataException)
             {
-                await PauseAsync(s_shortestPause, cancellationToken);
+                await PauseAsync(s_backoff.First, cancellationToken);
             }
         }
     }

@@ -1,3 +1,5 @@
+using Ublk.Wire;
+
 namespace Ublk.ControlPlane.Metadata;
 
 /// <content>
@@ -6,7 +8,8 @@ namespace Ublk.ControlPlane.Metadata;
 /// </content>
 internal sealed partial class ClusterMetadata
 {
-    private static readonly TimeSpan s_longestSearchPause = TimeSpan.FromMilliseconds(200);
+    private static readonly Backoff s_searchBackoff =
+        new(TimeSpan.FromMilliseconds(50), TimeSpan.FromMilliseconds(200));
 
     // How long a request that may be repeated waits for one node before the next one is asked as well.
     private static readonly TimeSpan s_patience = TimeSpan.FromMilliseconds(250);
@@ -24,9 +27,8 @@ internal sealed partial class ClusterMetadata
         Func<Way, Task<T>> ask, bool mayRepeat, CancellationToken cancellationToken)
     {
         long start = _time.GetTimestamp();
-        TimeSpan pause = s_shortestPause;
         var search = new Search<T>(this, ask, mayRepeat);
-        while (true)
+        for (int round = 1; ; round++)
         {
             ThrowIfEnded();
             (T Answer, Way Leader)? found = await search.RoundAsync(cancellationToken);
@@ -39,7 +41,7 @@ internal sealed partial class ClusterMetadata
                     $"; last answer: {search.Last?.Message ?? "none"}", search.Last);
             }
 
-            found ??= await search.ListenAsync(PauseAsync(pause, cancellationToken));
+            found ??= await search.ListenAsync(PauseAsync(s_searchBackoff.After(round), cancellationToken));
             if (found is { } answered)
             {
                 _found = new Found(answered.Leader, _time.GetTimestamp());
@@ -47,7 +49,6 @@ internal sealed partial class ClusterMetadata
             }
 
             cancellationToken.ThrowIfCancellationRequested();
-            pause = pause * 2 < s_longestSearchPause ? pause * 2 : s_longestSearchPause;
         }
     }
 

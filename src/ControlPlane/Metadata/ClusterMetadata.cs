@@ -4,6 +4,7 @@ using Microsoft.Extensions.Logging;
 using Ublk.Common;
 using Ublk.ControlPlane.Raft;
 using Ublk.Uring;
+using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -14,8 +15,7 @@ namespace Ublk.ControlPlane.Metadata;
 internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
 {
     private static readonly TimeSpan s_keepPeriod = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_shortestPause = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan s_longestPause = TimeSpan.FromSeconds(2);
+    private static readonly Backoff s_backoff = new(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(2));
 
     private readonly ClusterMetadataOptions _options;
     private readonly IMetadataPeers _peers;

@@ -2,6 +2,7 @@ using System.Net;
 using System.Text.Json;
 using Ublk.Common;
 using Ublk.ControlPlane.Raft;
+using Ublk.Uring;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -149,17 +150,14 @@ internal static class ClusterRecovery
     private static async Task SkipAsync(
         RaftLog log, ClusterLog machine, TimeProvider time, CancellationToken cancellationToken)
     {
-        long start = time.GetTimestamp();
-        while (!log.IsLeader)
+        bool hasEnded = await Polling.UntilAsync(
+            () => log.IsLeader || log.Faulted.IsCompleted, s_leaderPause, s_leaderLimit, time,
+            cancellationToken);
+        if (!hasEnded || log.Faulted.IsCompleted)
         {
-            if (log.Faulted.IsCompleted || time.GetElapsedTime(start) > s_leaderLimit)
-            {
-                throw new RaftException(RaftError.Directory,
-                    "the recovered log does not start" + (log.Faulted.IsCompleted
-                        ? $": {(await log.Faulted).Message}" : "; repeat the command"));
-            }
-
-            await Task.Delay(s_leaderPause, time, cancellationToken);
+            throw new RaftException(RaftError.Directory,
+                "the recovered log does not start" + (log.Faulted.IsCompleted
+                    ? $": {(await log.Faulted).Message}" : "; repeat the command"));
         }
 
         // Once this node leads, the whole log gets applied.

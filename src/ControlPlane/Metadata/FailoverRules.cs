@@ -1,3 +1,5 @@
+using Ublk.Wire;
+
 namespace Ublk.ControlPlane.Metadata;
 
 /// <summary>The recent automatic failovers of a volume.</summary>
@@ -44,7 +46,8 @@ internal static class FailoverRules
     /// <summary>The count restarts after an hour without a failover.</summary>
     public const long QuietMs = 3_600_000;
 
-    private const int MostDoublings = 6;
+    private static readonly Backoff s_backoff =
+        new(TimeSpan.FromMilliseconds(ShortestPauseMs), TimeSpan.FromMilliseconds(LongestPauseMs));
 
     /// <summary>Why a volume may not fail over automatically now; null if it may.</summary>
     /// <param name="nowMs">Unix time in milliseconds.</param>
@@ -95,6 +98,5 @@ internal static class FailoverRules
         before is null || nowMs >= before.LastMs + QuietMs ? new FailoverHistory(1, nowMs)
             : new FailoverHistory(before.Count + 1, nowMs);
 
-    private static long PauseMs(int count) =>
-        Math.Min(ShortestPauseMs << Math.Min(count - 1, MostDoublings), LongestPauseMs);
+    private static long PauseMs(int count) => (long)s_backoff.After(count).TotalMilliseconds;
 }

@@ -13,8 +13,7 @@ internal sealed class VoterReconciler : IAsyncDisposable
     private static readonly TimeSpan s_period = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_alertPeriod = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_askLimit = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan s_shortestPause = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_longestPause = TimeSpan.FromMinutes(1);
+    private static readonly Backoff s_backoff = new(TimeSpan.FromSeconds(1), TimeSpan.FromMinutes(1));
 
     private readonly ClusterMetadata _metadata;
     private readonly IMetadataPeers _peers;
@@ -64,21 +63,20 @@ internal sealed class VoterReconciler : IAsyncDisposable
     private async Task RunAsync()
     {
         CancellationToken ending = _ending.Token;
-        TimeSpan pause = s_shortestPause;
+        int failures = 0;
         while (!ending.IsCancellationRequested)
         {
             ulong revision = _metadata.State.Revision;
             try
             {
                 await ActAsync(ending);
-                pause = s_shortestPause;
+                failures = 0;
                 await ChangedAsync(revision, ending);
             }
             catch (Exception failure) when (!ending.IsCancellationRequested)
             {
                 _logger.VotersStay(failure);
-                await Task.Delay(pause, _time, ending);
-                pause = pause * 2 < s_longestPause ? pause * 2 : s_longestPause;
+                await Task.Delay(s_backoff.After(++failures), _time, ending);
             }
         }
     }

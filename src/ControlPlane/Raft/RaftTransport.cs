@@ -84,8 +84,7 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
             dialer.Dispose();
         }
 
-        await Task.WhenAll(_accepted.Values).WaitAsync(options.RequestTimeout, options.Time)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(_accepted.Values).WaitAtMostAsync(options.RequestTimeout, options.Time);
     }
 
     private async ValueTask<Connection> TakeAsync(CancellationToken cancellationToken)

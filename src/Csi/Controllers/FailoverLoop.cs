@@ -16,11 +16,9 @@ internal sealed class FailoverLoop(ControllerContext context)
     private static readonly TimeSpan s_alertPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_restPause = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_gather = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan s_deadAfter = TimeSpan.FromSeconds(10);
 
     private readonly KubeClient _api = context.Api;
-    private Dictionary<string, long> _silentSince = [];
-    private HashSet<string> _dead = [];
+    private readonly SilenceWatch _silence = new(context.Time);
 
     /// <summary>
     /// Cancelled while another controller has the Lease. Only its holder changes pins and labels, because
@@ -36,12 +34,14 @@ internal sealed class FailoverLoop(ControllerContext context)
             try
             {
                 ClusterView cluster = await context.Daemon.CallAsync(ClusterApi.Status, ending);
-                NoteSilence(cluster);
-                var plan = new FailoverPlan(context.State, cluster, _dead);
+
+                // Without a leader, this node may be the one that is cut off.
+                HashSet<string> dead = _silence.LongSilentOf(cluster.Leader is null ? [] : cluster.Nodes);
+                var plan = new FailoverPlan(context.State, cluster, dead);
                 await CarryOutAsync(plan, ending);
                 await WaitAsync(
-                    cluster,
-                    isAlert: !plan.IsEmpty || cluster.Leader is null || _silentSince.Count > 0 ||
+                    cluster, dead,
+                    isAlert: !plan.IsEmpty || cluster.Leader is null || _silence.IsAnySilent ||
                         context.State.Nodes.Values.Any(node => node.HasTaint(FailoverPlan.Taint)),
                     ending);
                 failures.Clear();
@@ -58,27 +58,16 @@ internal sealed class FailoverLoop(ControllerContext context)
         }
     }
 
-    // Without a leader, this node may be the one that is cut off.
-    private void NoteSilence(ClusterView cluster)
-    {
-        long now = context.Time.GetTimestamp();
-        _silentSince = cluster.Nodes.Where(node => !node.IsRunning() && cluster.Leader is not null)
-            .ToDictionary(
-                node => node.Name, node => _silentSince.GetValueOrDefault(node.Name, now),
-                StringComparer.Ordinal);
-        _dead = [.. _silentSince.Keys.Where(
-            node => context.Time.GetElapsedTime(_silentSince[node], now) >= s_deadAfter)];
-    }
-
     // The status asks every node, so a change in Kubernetes is first tried against the last one.
-    private async Task WaitAsync(ClusterView cluster, bool isAlert, CancellationToken ending)
+    private async Task WaitAsync(
+        ClusterView cluster, HashSet<string> dead, bool isAlert, CancellationToken ending)
     {
         using var over = CancellationTokenSource.CreateLinkedTokenSource(ending);
         Task<Task> due = Task.WhenAny(
             RevisedAsync(cluster.Revision, over.Token),
             Task.Delay(isAlert ? s_alertPause : s_restPause, context.Time, over.Token));
         Task changed = context.Changed;
-        while (!due.IsCompleted && (isAlert || new FailoverPlan(context.State, cluster, _dead).IsEmpty))
+        while (!due.IsCompleted && (isAlert || new FailoverPlan(context.State, cluster, dead).IsEmpty))
         {
             _ = await Task.WhenAny(due, changed);
             await Task.WhenAny(due, Task.Delay(s_gather, context.Time, over.Token));

@@ -85,9 +85,6 @@ internal sealed class FailoverPlan
 
     private static bool IsPinned(VolumeView volume) => volume.Label(DriverNames.PinnedLabel) is not null;
 
-    private static bool IsOn(VolumeView volume, string node) => volume.Sharing is { } both
-        ? both.Source.Node == node || both.Destination.Node == node : volume.Attachment?.Node == node;
-
     private bool IsSilent(KubeNode node) => _silent.Contains(node.StorageName ?? "");
 
     private KubeNode? HostOf(string node) =>
@@ -152,13 +149,14 @@ internal sealed class FailoverPlan
 
         // A pod that has come to a returned node after the release is not the one that lost the volume.
         bool isSilent = IsSilent(host);
-        VolumeView? released = Array.Find(volumes, one => one.Released?.Node == node && !IsOn(one, node) &&
+        VolumeView? released = Array.Find(volumes, one => one.Released?.Node == node &&
+            !one.IsAttachedTo(node) &&
             (isSilent || pod.Metadata.CreationTimestamp?.AddSeconds(1) < one.Released.At));
         VolumeView? failed =
             Array.Find(volumes, one => one.Label(DriverNames.FailedPodLabel) == pod.Metadata.Uid);
 
         if (released is null && _dead.Contains(node) &&
-            Array.Find(volumes, one => IsPinned(one) && IsOn(one, node)) is { } pinned)
+            Array.Find(volumes, one => IsPinned(one) && one.IsAttachedTo(node)) is { } pinned)
         {
             return new Eviction(pod, $"node {node} is silent, and volume {pinned.Name} waits for it",
                 IsForced: true, ObstacleOf(pod, isForced: true, pinned));
@@ -166,7 +164,7 @@ internal sealed class FailoverPlan
 
         // The scheduler chooses a dead node until its kubelet is missed. No release names that node.
         bool isStranded = _dead.Contains(node) && pod.Status?.Phase == "Pending" && volumes.Length > 0 &&
-            !volumes.Any(one => IsOn(one, node));
+            !volumes.Any(one => one.IsAttachedTo(node));
         string? cause = null;
         if (released is not null)
         {
@@ -184,7 +182,8 @@ internal sealed class FailoverPlan
         bool isForced = isStranded || (isSilent && released is not null);
         return cause is null || (pod.IsDeleted && !isForced) ? null
             : new Eviction(pod, cause, isForced,
-                ObstacleOf(pod, isForced, isForced ? Array.Find(volumes, one => IsOn(one, node)) : null));
+                ObstacleOf(
+                    pod, isForced, isForced ? Array.Find(volumes, one => one.IsAttachedTo(node)) : null));
     }
 
     private string? ObstacleOf(Pod pod, bool isForced, VolumeView? held)

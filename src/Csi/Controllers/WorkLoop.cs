@@ -1,4 +1,6 @@
+using Ublk.Common;
 using Ublk.Csi.Kubernetes;
+using Ublk.Wire;
 
 namespace Ublk.Csi.Controllers;
 
@@ -19,7 +21,6 @@ internal sealed record WorkItem(string Name, Func<CancellationToken, Task> RunAs
 internal sealed class WorkLoop(ControllerContext context, Func<KubeState, IEnumerable<WorkItem>> list)
 {
     private const int MaxRunning = 8;
-    private const double LongestPauseSeconds = 15;
 
     // Many failures pass within a second or two, such as a deletion that comes before the unmount.
     private const int QuietFailures = 3;
@@ -27,7 +28,9 @@ internal sealed class WorkLoop(ControllerContext context, Func<KubeState, IEnume
     // Changes come in bursts.
     private static readonly TimeSpan s_gather = TimeSpan.FromMilliseconds(50);
 
-    private readonly Dictionary<string, Attempt> _attempts = new(StringComparer.Ordinal);
+    private static readonly Backoff s_backoff = new(TimeSpan.FromSeconds(0.25), TimeSpan.FromSeconds(15));
+
+    private readonly KeyedRunner<Attempt> _runs = new(context.Time);
 
     /// <summary>Ends only when it is cancelled and nothing runs any more, or by a bug.</summary>
     public async Task RunAsync(CancellationToken ending)
@@ -42,8 +45,7 @@ internal sealed class WorkLoop(ControllerContext context, Func<KubeState, IEnume
         }
         finally
         {
-            await Task.WhenAll(_attempts.Values.Select(one => one.Running))
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await _runs.DrainAsync();
         }
     }
 
@@ -51,26 +53,21 @@ internal sealed class WorkLoop(ControllerContext context, Func<KubeState, IEnume
     private async Task<List<Task>> StartDueAsync(CancellationToken ending)
     {
         var items = list(context.State).ToDictionary(item => item.Name, StringComparer.Ordinal);
-        foreach ((string name, Attempt done) in
-            _attempts.Where(one => one.Value.Running.IsCompleted).ToArray())
-        {
-            await done.Running;
-            _ = !items.ContainsKey(name) && _attempts.Remove(name);
-        }
-
-        List<Task> running = [.. _attempts.Values.Select(one => one.Running).Where(one => !one.IsCompleted)];
-        List<Task> resting = [];
+        await Task.WhenAll(_runs.All.Where(run => !run.IsRunning).Select(run => run.Work));
+        await _runs.DropAsync(run => run.Work.IsCompletedSuccessfully && !items.ContainsKey(run.Key));
+        List<Task> running = [.. _runs.Running.Select(run => run.Work)], resting = [];
         foreach (WorkItem item in items.Values)
         {
-            _ = _attempts.TryAdd(item.Name, new Attempt(new FailureLog(context.Log, item.Name)));
-            Attempt attempt = _attempts[item.Name];
+            KeyedRun<Attempt>? last = _runs.LastOf(item.Name);
+            Attempt attempt = last?.State ?? new(new FailureLog(context.Log, item.Name));
             if (!attempt.Resting.IsCompleted)
             {
                 resting.Add(attempt.Resting);
             }
-            else if (running.Count < MaxRunning && !running.Contains(attempt.Running))
+            else if (running.Count < MaxRunning && (last is null || !running.Contains(last.Work)))
             {
-                running.Add(attempt.Running = TryAsync(item, attempt, ending));
+                _runs.Start(item.Name, attempt, _ => TryAsync(item, attempt, ending), ending);
+                running.Add(_runs.LastOf(item.Name)!.Work);
             }
         }
 
@@ -82,14 +79,13 @@ internal sealed class WorkLoop(ControllerContext context, Func<KubeState, IEnume
         TimeSpan pause = item.Rest;
         try
         {
-            await Task.Run(() => item.RunAsync(ending), ending);
+            await item.RunAsync(ending);
             attempt.Failures = 0;
             attempt.Log.Clear();
         }
         catch (Exception failure) when (CsiErrors.StatusOf(failure) is { Detail: var problem })
         {
-            pause = TimeSpan.FromSeconds(
-                Math.Min(LongestPauseSeconds, 0.25 * Math.Pow(2, attempt.Failures++)));
+            pause = s_backoff.After(++attempt.Failures);
             if (attempt.Failures > QuietFailures)
             {
                 await TellAsync(item, attempt, problem, ending);
@@ -113,8 +109,6 @@ internal sealed class WorkLoop(ControllerContext context, Func<KubeState, IEnume
 
     private sealed class Attempt(FailureLog log)
     {
-        public Task Running { get; set; } = Task.CompletedTask;
-
         public Task Resting { get; set; } = Task.CompletedTask;
 
         public int Failures { get; set; }

@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.Uring;
 
 namespace Ublk.Csi.Daemons;
 
@@ -56,15 +57,10 @@ internal sealed class DaemonHold(string socket, TimeProvider time)
 
     private async Task UntilGrantedAsync(bool isGranted, string problem, CancellationToken ended)
     {
-        long began = time.GetTimestamp();
-        while (File.Exists(_granted) != isGranted)
+        if (!await Polling.UntilAsync(
+            () => File.Exists(_granted) == isGranted, s_pause, s_stopLimit, time, ended))
         {
-            if (time.GetElapsedTime(began) > s_stopLimit)
-            {
-                throw new CommandException(ExitCode.TimedOut, problem, "see the log of its pod");
-            }
-
-            await Task.Delay(s_pause, time, ended);
+            throw new CommandException(ExitCode.TimedOut, problem, "see the log of its pod");
         }
     }
 }

@@ -6,6 +6,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Csi.Kubernetes;
 using Ublk.Uring;
+using Ublk.Wire;
 
 namespace Ublk.Csi.Daemons;
 
@@ -22,27 +23,24 @@ internal sealed record NodeGroup(
     // By default, the kubelet evicts pods when less than 15% of its images' filesystem is free.
     private const string KubeletReserve = "15%";
 
+    private static readonly Backoff s_backoff = new(TimeSpan.FromSeconds(1), TimeSpan.FromMinutes(1));
+
     /// <summary>The first group that selects a Node; an empty one if none does.</summary>
     public static async Task<NodeGroup> FindAsync(
         string json, string host, KubeClient api, ILogger log, TimeProvider time, CancellationToken ending)
     {
         NodeGroup[] groups = Parse(json);
-        var failures = new FailureLog(log, "the daemon waits for the labels of its Node");
-        for (; groups.Length > 0; await Task.Delay(TimeSpan.FromSeconds(1), time, ending))
+        if (groups.Length == 0)
         {
-            try
-            {
-                KubeNode node = await api.GetAsync(KubeKind.Nodes, host, ending) ??
-                    throw new KubeException(null, $"there is no Node {host}");
-                return Array.Find(groups, group => node.HasLabels(group.NodeSelector ?? [])) ?? new();
-            }
-            catch (KubeException failure)
-            {
-                failures.Tell(failure.Message);
-            }
+            return new NodeGroup();
         }
 
-        return new NodeGroup();
+        var failures = new FailureLog(log, "the daemon waits for the labels of its Node");
+        KubeNode node = await new Retry(s_backoff.First, time) { OnFailure = failures.Tell }.CallAsync(
+            async () => await api.GetAsync(KubeKind.Nodes, host, ending) ??
+                throw new KubeException(null, $"there is no Node {host}"),
+            failure => failure is KubeException, ending);
+        return Array.Find(groups, group => node.HasLabels(group.NodeSelector ?? [])) ?? new();
     }
 
     public bool StoresNothing() => this is { UseDataDir: false, Disks: null or [] };
@@ -65,32 +63,21 @@ internal sealed record NodeGroup(
     /// <summary>
     /// Gives the node the group's disks, and ends when it has them. So an operator can still drain one.
     /// </summary>
-    public async Task SetUpDisksAsync(
+    public Task SetUpDisksAsync(
         AdminClient daemon, ILogger log, TimeProvider time, CancellationToken ending)
     {
         var failures = new FailureLog(log, "the node lacks the disks of its group");
-        for (int seconds = 1; ; seconds = Math.Min(60, seconds * 2))
-        {
-            try
+        return new Retry(s_backoff, time) { OnFailure = failures.Tell }.CallAsync(
+            async () =>
             {
-                ClusterView cluster = await daemon.CallAsync(ClusterApi.Status, ending);
-                if (cluster.Leader is not null &&
-                    cluster.Nodes.FirstOrDefault(one => one.Name == cluster.Node) is { } node)
-                {
-                    // Each is tried, also if another one fails.
-                    await Task.WhenAll([
-                        SetDataDirAsync(daemon, node, ending),
-                        .. (Disks ?? []).Select(disk => AddAsync(daemon, node, disk, ending))]);
-                    return;
-                }
-            }
-            catch (Exception failure) when (ExitCodes.Of(failure) is not null)
-            {
-                failures.Tell(failure.Message);
-            }
+                NodeView node = await OwnNode.WaitAsync(daemon, needsLeader: true, failures, time, ending);
 
-            await Task.Delay(TimeSpan.FromSeconds(seconds), time, ending);
-        }
+                // Each is tried, also if another one fails.
+                await Task.WhenAll([
+                    SetDataDirAsync(daemon, node, ending),
+                    .. (Disks ?? []).Select(disk => AddAsync(daemon, node, disk, ending))]);
+            },
+            failure => ExitCodes.Of(failure) is not null, ending);
     }
 
     private static NodeGroup[] Parse(string json)

@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using System.Net;
 using Microsoft.Extensions.Logging;
+using Ublk.Wire;
 
 namespace Ublk.Csi.Kubernetes;
 
@@ -8,13 +9,12 @@ namespace Ublk.Csi.Kubernetes;
 /// <param name="isKept">Whether an object matters.</param>
 internal sealed class Informer<T>(KubeKind<T> kind, Func<T, bool> isKept) where T : KubeObject
 {
-    private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_missingPause = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan s_longestPause = TimeSpan.FromSeconds(16);
+    private static readonly Backoff s_backoff = new(TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(16));
 
     private readonly TaskCompletionSource _listed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile ImmutableDictionary<string, T> _items = ImmutableDictionary<string, T>.Empty;
-    private TimeSpan _backoff = s_pause;
+    private int _failures;
 
     // From where the watch continues; null if a list is needed first.
     private string? _version;
@@ -50,9 +50,9 @@ internal sealed class Informer<T>(KubeKind<T> kind, Func<T, bool> isKept) where 
             }
             catch (KubeException failure)
             {
-                if (_version is not null && time.GetElapsedTime(began) > s_longestPause)
+                if (_version is not null && time.GetElapsedTime(began) > s_backoff.Longest)
                 {
-                    _backoff = s_pause;
+                    _failures = 0;
                     failures.Clear();
                 }
 
@@ -92,7 +92,7 @@ internal sealed class Informer<T>(KubeKind<T> kind, Func<T, bool> isKept) where 
     {
         if (failure.Status is null && _version is not null)
         {
-            return s_pause;
+            return s_backoff.First;
         }
 
         if (failure.Status != HttpStatusCode.TooManyRequests)
@@ -100,8 +100,7 @@ internal sealed class Informer<T>(KubeKind<T> kind, Func<T, bool> isKept) where 
             _version = null;
         }
 
-        TimeSpan pause = failure.RetryAfter > _backoff ? failure.RetryAfter : _backoff;
-        _backoff = _backoff < s_longestPause ? 2 * _backoff : s_longestPause;
-        return pause;
+        TimeSpan pause = s_backoff.After(++_failures);
+        return failure.RetryAfter > pause ? failure.RetryAfter : pause;
     }
 }

@@ -32,7 +32,7 @@ internal sealed record MemberStep(Member Member, string? Obstacle, MemberAction 
 /// will return, so volumes must survive if it never does, detached ones too. No threads, clocks or I/O.
 /// </summary>
 /// <param name="staying">The volumes of DaemonSets' pods, which no drain detaches.</param>
-/// <param name="snapshots">Those of all volumes; needed only if a member is going or silent.</param>
+/// <param name="snapshots">Those of all volumes; needed only if a member is going or may be spare.</param>
 internal sealed class DrainPlan(
     ClusterView cluster, IReadOnlyList<Member> members, IReadOnlySet<string> staying,
     IReadOnlyList<SnapshotView> snapshots, DateTimeOffset now)
@@ -43,6 +43,13 @@ internal sealed class DrainPlan(
     private static readonly TimeSpan s_jobRetry = TimeSpan.FromMinutes(1);
 
     private readonly HashSet<string> _away = [.. members.Where(one => one.IsAway).Select(one => one.Name)];
+
+    /// <summary>
+    /// A node that is off gets nothing new. It may go once it has no vote, no replica and no needed snapshot.
+    /// </summary>
+    public static bool MayBeSpare(Member member, ClusterView cluster) =>
+        member.View is { IsReachable: false, IsVoter: false } && cluster.Leader is not null &&
+        !cluster.Volumes.Any(volume => Stores(member, volume));
 
     /// <summary>A step for each member. It may be called once.</summary>
     public List<MemberStep> Steps()
@@ -70,11 +77,8 @@ internal sealed class DrainPlan(
             ? Math.Min(writing, attaching) : Math.Max(writing, attaching);
     }
 
-    // A node that is off gets nothing new, so it may go once the others have taken over all that it had.
-    private bool IsNeeded(Member member) => member.NeedsGuard &&
-        (member.View.IsReachable || member.View.IsVoter || cluster.Leader is null ||
-            VolumesOn(member).Any() || SnapshotsOn(member).Any(
-                one => one.State == SnapshotState.AtRisk || HasLastCopyOn(one, member)));
+    private bool IsNeeded(Member member) => member.NeedsGuard && (!MayBeSpare(member, cluster) ||
+        SnapshotsOn(member).Any(one => one.State == SnapshotState.AtRisk || HasLastCopyOn(one, member)));
 
     private MemberStep StepOf(Member member)
     {
@@ -125,18 +129,15 @@ internal sealed class DrainPlan(
             new(member, MajorityObstacle(member) ?? SnapshotObstacle(member) ?? TurnObstacle(member));
     }
 
-    private bool IsUsedOn(VolumeView volume, Member member)
-    {
-        bool isAttached = volume.Sharing is { } both
-            ? both.Source.Node == member.Name || both.Destination.Node == member.Name
-            : volume.Attachment?.Node == member.Name;
-        return isAttached &&
-            (member.IsLeaving || member.HasNewHost ||
-                (member.View.IsRunning() && !staying.Contains(volume.Name)));
-    }
+    private bool IsUsedOn(VolumeView volume, Member member) => volume.IsAttachedTo(member.Name) &&
+        (member.IsLeaving || member.HasNewHost ||
+            (member.View.IsRunning() && !staying.Contains(volume.Name)));
 
-    private IEnumerable<VolumeView> VolumesOn(Member member) => cluster.Volumes.Where(volume =>
-        volume.Standing != VolumeStanding.Deleting && volume.Replicas.Any(one => one.Node == member.Name));
+    private static bool Stores(Member member, VolumeView volume) =>
+        volume.Standing != VolumeStanding.Deleting && volume.Replicas.Any(one => one.Node == member.Name);
+
+    private IEnumerable<VolumeView> VolumesOn(Member member) =>
+        cluster.Volumes.Where(volume => Stores(member, volume));
 
     private MemberStep HandOver(Member member)
     {

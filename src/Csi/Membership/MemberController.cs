@@ -21,13 +21,10 @@ internal sealed class MemberController(ControllerContext context, string release
     private static readonly TimeSpan s_period = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_calmPeriod = TimeSpan.FromSeconds(10);
 
-    // A Node that is deleted by mistake keeps its place for as long as its daemon answers.
-    private static readonly TimeSpan s_goneAfter = TimeSpan.FromSeconds(10);
-
     private readonly KubeClient _api = context.Api;
     private readonly AutoscalerGuard _autoscalers = new(context);
     private readonly Dictionary<uint, long> _turnAt = [];
-    private Dictionary<uint, long> _silentSince = [];
+    private readonly SilenceWatch _silence = new(context.Time);
     private (object? Nodes, long At) _calm;
 
     public WorkItem Item => new("the guard of drains", RoundAsync) { Rest = s_period };
@@ -72,7 +69,7 @@ internal sealed class MemberController(ControllerContext context, string release
         bool isEnabled = template.Annotation(Enabled) != "false";
         Member[] members = MembersOf(cluster, state, template, guards, daemons);
         bool needsSnapshots = cluster.Leader is not null &&
-            members.Any(one => one.IsGoing || !one.View.IsReachable) &&
+            members.Any(one => one.IsGoing || DrainPlan.MayBeSpare(one, cluster)) &&
             cluster.Volumes.Any(volume => volume.Snapshots is not null);
         IReadOnlyList<SnapshotView> snapshots = needsSnapshots
             ? (await context.Daemon.CallAsync(SnapshotApi.Snapshots, ended)).Snapshots : [];
@@ -93,7 +90,11 @@ internal sealed class MemberController(ControllerContext context, string release
 
         HashSet<string> needed =
             [.. from step in steps where isEnabled && step.IsNeeded select step.Member.Host?.Name ?? ""];
-        await _autoscalers.GuardAsync(state.Nodes.Values, needed, ended);
+
+        // Without a leader, this daemon may not know of a new member, so no Node loses its annotations.
+        await _autoscalers.GuardAsync(
+            state.Nodes.Values.Where(host => cluster.Leader is not null || needed.Contains(host.Name)),
+            needed, ended);
         if (cluster.Leader is not null)
         {
             await guards.KeepOnlyAsync(
@@ -111,9 +112,9 @@ internal sealed class MemberController(ControllerContext context, string release
         ClusterView cluster, KubeState state, PodTemplate template, DrainGuards guards,
         NodeSelection? daemons)
     {
+        // A Node that is deleted by mistake keeps its place for as long as its daemon answers.
+        HashSet<string> gone = _silence.LongSilentOf(cluster.Nodes);
         long now = context.Time.GetTimestamp();
-        _silentSince = cluster.Nodes.Where(node => !node.IsRunning())
-            .ToDictionary(node => node.Id, node => _silentSince.GetValueOrDefault(node.Id, now));
         ILookup<string, KubeNode> hosts = state.Nodes.Values.ToLookup(NameOf, StringComparer.Ordinal);
         (string[] hosted, string[] cordoned) = (NamesIn(template, Hosted), NamesIn(template, Cordoned));
         return [.. cluster.Nodes.Select(node =>
@@ -122,20 +123,18 @@ internal sealed class MemberController(ControllerContext context, string release
             bool isDeleted = daemons is not null && host is null && hosted.Contains(node.Name);
             bool isRetired = daemons is not null && host is { IsCordoned: true } && (host.IsBeingRemoved ||
                 host.Annotation(Leaving) == "true" || !host.HasLabels(daemons.NodeSelector));
-            bool isGone = daemons is not null && Since(_silentSince, node) >= s_goneAfter;
+            bool isGone = daemons is not null && gone.Contains(node.Name);
             return new Member(node, host)
             {
                 Guard = host is null ? GuardState.None : guards.StateOn(host),
-                SinceTurn = Since(_turnAt, node) ?? TimeSpan.MaxValue,
+                SinceTurn = _turnAt.TryGetValue(node.Id, out long at)
+                    ? context.Time.GetElapsedTime(at, now) : TimeSpan.MaxValue,
                 IsDeleted = isDeleted,
                 IsLeaving = isRetired || (isDeleted && isGone),
                 HasNewHost = isGone && host is { StorageName: null, IsCordoned: false },
                 HasOurCordon = node.Standing != NodeStanding.Active && cordoned.Contains(node.Name),
             };
         })];
-
-        TimeSpan? Since(Dictionary<uint, long> times, NodeView node) =>
-            times.TryGetValue(node.Id, out long at) ? context.Time.GetElapsedTime(at, now) : null;
     }
 
     private Task<PodTemplate> RecordAsync(

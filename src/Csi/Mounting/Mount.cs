@@ -1,22 +1,20 @@
-using System.Text.RegularExpressions;
+using Ublk.Common;
 using Ublk.Uring;
 
 namespace Ublk.Csi.Mounting;
 
-/// <summary>
-/// A line of /proc/self/mountinfo. Unlike a look at the path, it works on a failed filesystem.
-/// </summary>
+/// <summary>What the kernel lists of a mount. Unlike the path, that is readable after a failure.</summary>
 /// <param name="Device">That of its filesystem, as MAJOR:MINOR.</param>
 /// <param name="Root">The path within that filesystem.</param>
 /// <param name="HasFailed">Whether the filesystem has stopped writing, although it was not asked to.</param>
-internal sealed partial record Mount(
+internal sealed record Mount(
     string Target, string Device, string Root, string Type, bool IsReadOnly, bool HasFailed)
 {
     /// <summary>Whether its filesystem still does what it was mounted for.</summary>
     public bool Works() =>
         !HasFailed && PathStatus.DeviceOf(Target) is not null && !PathStatus.IsShutDown(Target);
 
-    public static IEnumerable<Mount> All() => File.ReadLines("/proc/self/mountinfo").Select(Parse);
+    public static IEnumerable<Mount> All() => MountInfo.All().Select(Of);
 
     /// <summary>What is mounted at a path, on top; null for nothing.</summary>
     public static Mount? At(string path)
@@ -25,12 +23,11 @@ internal sealed partial record Mount(
         return All().LastOrDefault(mount => mount.Target == real);
     }
 
-    public static Mount Parse(string line)
+    public static Mount Of(MountInfo mount)
     {
-        string[] words = line.Split(' ');
-        string[] own = words[5].Split(','), shared = words[^1].Split(',');
+        (string[] own, string[] shared) = (mount.Options, mount.FilesystemOptions);
         return new Mount(
-            Unescaped(words[4]), words[2], Unescaped(words[3]), words[Array.IndexOf(words, "-", 6) + 1],
+            mount.Target, mount.Device, mount.Root, mount.Type,
             IsReadOnly: own.Contains("ro"),
             HasFailed: shared.Contains("shutdown") || shared.Contains("emergency_ro") ||
                 (shared.Contains("ro") && own.Contains("rw")));
@@ -80,10 +77,4 @@ internal sealed partial record Mount(
 
         return Path.Join(parent, Path.GetFileName(path));
     }
-
-    private static string Unescaped(string text) =>
-        Escape().Replace(text, match => $"{(char)Convert.ToInt32(match.Value[1..], 8)}");
-
-    [GeneratedRegex(@"\\[0-7]{3}", RegexOptions.None, matchTimeoutMilliseconds: 1000)]
-    private static partial Regex Escape();
 }

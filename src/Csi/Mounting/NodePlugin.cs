@@ -9,7 +9,6 @@ namespace Ublk.Csi.Mounting;
 /// <summary>What 'qublk csi node' runs.</summary>
 internal static class NodePlugin
 {
-    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan s_registrationLimit = TimeSpan.FromSeconds(5);
 
     /// <param name="endpoint">The socket of the CSI; null for one in the kubelet's directory.</param>
@@ -23,8 +22,9 @@ internal static class NodePlugin
         endpoint ??= $"{kubelet}/plugins/{DriverNames.Driver}/csi.sock";
         var directory = new KubeletDirectory(kubelet);
         directory.RequireKubelet();
-        var node = new NodeService(
-            daemon, await OwnNodeAsync(daemon, log, time, ending), directory, log, time);
+        NodeView own = await OwnNode.WaitAsync(
+            daemon, needsLeader: false, new FailureLog(log, "the node service waits"), time, ending);
+        var node = new NodeService(daemon, own, directory, log, time);
         var registration = new RegistrationService(endpoint, log);
         string[] sockets =
             kubelet is null
@@ -50,25 +50,6 @@ internal static class NodePlugin
         finally
         {
             await server.StopAsync(CancellationToken.None);
-        }
-    }
-
-    private static async Task<NodeView> OwnNodeAsync(
-        AdminClient daemon, ILogger log, TimeProvider time, CancellationToken ending)
-    {
-        var failures = new FailureLog(log, "the node service waits");
-        for (; ; await Task.Delay(s_pause, time, ending))
-        {
-            try
-            {
-                ClusterView cluster = await daemon.CallAsync(ClusterApi.Status, ending);
-                return cluster.Nodes.FirstOrDefault(node => node.Name == cluster.Node) ??
-                    throw new CommandException(ExitCode.NotFound, "the daemon belongs to no cluster yet");
-            }
-            catch (CommandException failure)
-            {
-                failures.Tell(failure.Message);
-            }
         }
     }
 }

@@ -50,33 +50,29 @@ internal sealed class VolumeAttacher(AdminClient daemon, string node, TimeProvid
     /// <summary>Does nothing if another node has the volume by now.</summary>
     public async Task DetachAsync(string name, CancellationToken ended)
     {
-        for (long began = time.GetTimestamp(); ; await Task.Delay(s_pause, time, ended))
+        try
         {
-            try
-            {
-                VolumeView volume = await daemon.VolumeAsync(name, ended);
-                if (SharerOf(volume) is not null)
-                {
-                    _ = await daemon.CallAsync(VolumeApi.UnshareVolume.For(name), new(node), ended);
-                }
-                else
-                {
-                    _ = await daemon.CallAsync(
-                        VolumeApi.DetachVolume.For(name), new() { Holder = node }, ended);
-                }
+            await new Retry(s_pause, time) { Limit = s_closeLimit }.CallAsync(
+                () => DetachOnceAsync(name, ended),
+                busy => busy is CommandException { Code: ExitCode.Busy, Reason: not Reasons.OtherHolder },
+                ended);
+        }
+        catch (CommandException gone) when (
+            gone.Code == ExitCode.NotFound || gone.Reason == Reasons.OtherHolder)
+        {
+            // This node does not have it.
+        }
+    }
 
-                return;
-            }
-            catch (CommandException gone) when (
-                gone.Code == ExitCode.NotFound || gone.Reason == Reasons.OtherHolder)
-            {
-                return;
-            }
-            catch (CommandException busy) when (
-                busy.Code == ExitCode.Busy && time.GetElapsedTime(began) < s_closeLimit)
-            {
-                // The next attempt follows.
-            }
+    private async Task DetachOnceAsync(string name, CancellationToken ended)
+    {
+        if (SharerOf(await daemon.VolumeAsync(name, ended)) is not null)
+        {
+            _ = await daemon.CallAsync(VolumeApi.UnshareVolume.For(name), new(node), ended);
+        }
+        else
+        {
+            _ = await daemon.CallAsync(VolumeApi.DetachVolume.For(name), new() { Holder = node }, ended);
         }
     }
 

@@ -6,6 +6,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Csi.Kubernetes;
 using Ublk.Csi.Protocol;
+using Ublk.Uring;
 
 namespace Ublk.Csi.Provisioning;
 
@@ -271,20 +272,12 @@ internal sealed class VolumeProvisioner(AdminClient daemon, CreateOptionsReader 
     // Without reflinks, a job copies a clone's data.
     private async Task<VolumeView> FilledAsync(VolumeView volume, CancellationToken ended)
     {
-        long began = time.GetTimestamp();
-        while (volume.Restore is { } restore)
-        {
-            if (restore.Problem is not null || time.GetElapsedTime(began) > s_cloneLimit)
-            {
-                throw CsiErrors.Fail(StatusCode.Aborted, restore.Problem ??
-                    $"volume {volume.Name} is still getting the contents of snapshot {restore.Snapshot}");
-            }
-
-            await Task.Delay(s_pause, time, ended);
-            volume = await daemon.VolumeAsync(volume.Name, ended);
-        }
-
-        return volume;
+        VolumeView now = volume.Restore is null ? volume : await Polling.AskAsync(
+            () => daemon.VolumeAsync(volume.Name, ended), one => one.Restore is { Problem: null }, s_pause,
+            s_cloneLimit, time, ended);
+        return now.Restore is not { } restore ? now
+            : throw CsiErrors.Fail(StatusCode.Aborted, restore.Problem ??
+                $"volume {volume.Name} is still getting the contents of snapshot {restore.Snapshot}");
     }
 
     private Task DeleteCloneSnapshotAsync(string? source, string clone, CancellationToken ended)

@@ -147,9 +147,9 @@ internal sealed class NvmeSession(INvmeLink link, string address, long beganAtNs
             return;
         }
 
-        // Linux closes without a word if it has no secret.
+        // Linux closes without a word if it has no secret. With a complaint, this side ends the connection.
         if (Stage == SessionStage.Authenticating && _key is not null &&
-            _chap is null or { Problem: not null })
+            (_chap is null ? complaint is null : _chap.Problem is not null))
         {
             _subsystem!.OnProofFailed(new(address, _chap?.Problem ?? "it has offered no secret"));
         }

@@ -86,19 +86,9 @@ public sealed class VhostUserServer : IAsyncDisposable
         }
     }
 
-    private async Task<string?> RefusalAsync(CancellationToken ended)
-    {
-        for (long start = _time.GetTimestamp(); ;)
-        {
-            string? why = RefusalNow();
-            if (why is null || ended.IsCancellationRequested || _time.GetElapsedTime(start) > s_endLimit)
-            {
-                return why;
-            }
-
-            await Task.Delay(s_pause, _time, CancellationToken.None).ConfigureAwait(false);
-        }
-    }
+    private Task<string?> RefusalAsync(CancellationToken ended) => Polling.AskAsync(
+        () => Task.FromResult(RefusalNow()), why => why is not null && !ended.IsCancellationRequested,
+        s_pause, s_endLimit, _time, CancellationToken.None);
 
     private string? RefusalNow()
     {

@@ -31,7 +31,7 @@ internal sealed class AccessService
     /// <summary>Where clients find a listener.</summary>
     /// <param name="node">The address of its node, whose host stands in for a wildcard.</param>
     public static string AddressOf(IPEndPoint listen, string node) =>
-        listen.Address.Equals(IPAddress.Any) || listen.Address.Equals(IPAddress.IPv6Any)
+        HostPort.IsWildcard(listen.Address)
             ? $"{HostPort.HostOf(node)}:{listen.Port}" : HostPort.Format(listen);
 
     public void Map(AdminRoutes routes)

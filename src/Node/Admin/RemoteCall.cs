@@ -2,6 +2,7 @@ using Microsoft.AspNetCore.Http;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Uring;
 using Ublk.Wire;
 
 namespace Ublk.Node.Admin;
@@ -66,11 +67,7 @@ internal sealed class RemoteCall : IAsyncDisposable
 
     private async Task WatchAsync()
     {
-        while (Ended is null)
-        {
-            await Task.Delay(s_lookPeriod, _time, _over.Token);
-        }
-
+        await Polling.WhileAsync(() => Ended is null, s_lookPeriod, _time, _over.Token);
         await _revoked.CancelAsync();
     }
 }

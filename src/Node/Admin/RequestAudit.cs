@@ -71,6 +71,6 @@ internal sealed class RequestAudit(AuditLog log, HttpContext context, TimeProvid
         HttpRequest request = context.Request;
         await log.AppendAsync(kind, request.RouteValues["name"] as string ?? _volume ?? "cluster",
             $"{request.Method} {request.Path}{detail}", drill: null, _caller)
-            .WaitAsync(s_limit, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            .WaitAtMostAsync(s_limit, time);
     }
 }

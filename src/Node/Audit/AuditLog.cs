@@ -66,7 +66,7 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
         _ = _waiting.Writer.TryComplete();
         if (_writing is { } writing)
         {
-            await writing.WaitAsync(s_syncLimit, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await writing.WaitAtMostAsync(s_syncLimit, time);
         }
     }
 
@@ -89,8 +89,7 @@ internal sealed class AuditLog(string data, AuditLimits limits, TimeProvider tim
             return;
         }
 
-        await ((Task)written.WaitAsync(s_syncLimit, time))
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await written.WaitAtMostAsync(s_syncLimit, time);
         string? problem = written.IsCompleted ? await written : "its disk is too slow";
         if (problem is not null)
         {

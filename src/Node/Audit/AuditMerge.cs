@@ -134,8 +134,7 @@ internal sealed class AuditMerge(
     private async Task AskAsync(Source source, TimeSpan patience, CancellationToken ended)
     {
         source.Asking = read(source.Name, source.Cursor.Next, ended);
-        await ((Task)source.Asking.WaitAsync(patience, time, ended))
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await source.Asking.WaitAtMostAsync(patience, time, ended);
         ended.ThrowIfCancellationRequested();
     }
 

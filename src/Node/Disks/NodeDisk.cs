@@ -123,8 +123,7 @@ internal sealed class NodeDisk(
 
         var began = new Pending(time.GetTimestamp());
         Task survey = Task.Run(() => _last = Survey(isBrief));
-        await survey.WaitAsync(isFirst ? Timeout.InfiniteTimeSpan : s_surveyLimit, time)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await survey.WaitAtMostAsync(isFirst ? Timeout.InfiniteTimeSpan : s_surveyLimit, time);
         if (!survey.IsCompleted)
         {
             _lateSurvey = began;

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Security.Cryptography;
 using Ublk.Uring.Native;
 
@@ -15,7 +16,8 @@ internal static class ImageDigest
     {
         using FileHandle file = FileHandle.Open(image, FileAccess.Read);
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        byte[] part = new byte[PartBytes];
+        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(PartBytes);
+        Span<byte> part = lent.Memory.Span[..PartBytes];
         long length = new FileInfo(image).Length;
         for (long offset = 0; offset < length; offset += PartBytes)
         {
@@ -25,10 +27,10 @@ internal static class ImageDigest
                 throw new IOException($"cannot read {image}: {Errno.Describe(count)}");
             }
 
-            if (part.AsSpan(0, count).ContainsAnyExcept((byte)0))
+            if (part[..count].ContainsAnyExcept((byte)0))
             {
                 hash.AppendData(BitConverter.GetBytes(offset));
-                hash.AppendData(part, 0, count);
+                hash.AppendData(part[..count]);
             }
         }
 

@@ -5,6 +5,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Drills.Reports;
 using Ublk.Node.Operations;
 using Ublk.Node.Standbys;
+using Ublk.Uring;
 
 namespace Ublk.Node.Drills;
 
@@ -144,14 +145,10 @@ internal sealed class SiteRehearsal(
 
     private async Task UntilAsync(Func<bool> isSo, TimeSpan limit, string late)
     {
-        for (long start = services.Time.GetTimestamp(); abort() is not null || !isSo();)
+        if (!await Polling.UntilAsync(
+            () => abort() is not null || isSo(), s_tick, limit, services.Time, ending) || abort() is not null)
         {
-            if (abort() is not null || services.Time.GetElapsedTime(start) >= limit)
-            {
-                throw new CommandException(ExitCode.TimedOut, late);
-            }
-
-            await Task.Delay(s_tick, services.Time, ending);
+            throw new CommandException(ExitCode.TimedOut, late);
         }
     }
 

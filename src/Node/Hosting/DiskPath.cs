@@ -1,3 +1,5 @@
+using Ublk.Common;
+
 namespace Ublk.Node.Hosting;
 
 /// <summary>What the kernel says about the way from a directory to its disk.</summary>
@@ -20,24 +22,15 @@ internal sealed record DiskPath(string Type, IReadOnlyList<string> Options)
         // Unlike a comparison of paths, the mount's number is right with links and stacked mounts.
         string? mount = Lines($"/proc/self/fdinfo/{file.SafeFileHandle.DangerousGetHandle()}")
             .FirstOrDefault(line => line.StartsWith("mnt_id:", StringComparison.Ordinal))?.Split('\t')[^1];
-        return Lines("/proc/self/mountinfo")
-            .FirstOrDefault(line => line.StartsWith($"{mount} ", StringComparison.Ordinal)) is { } found
-            ? Parse(found, "/sys/dev/block") : null;
+        return mount is not null && MountInfo.All().FirstOrDefault(one => one.Id == mount) is { } found
+            ? Of(found, "/sys/dev/block") : null;
     }
 
-    /// <summary>Reads a line of mountinfo (proc_pid_mountinfo(5)); null if it has another form.</summary>
     /// <param name="devices">The directory that lists block devices by number.</param>
-    public static DiskPath? Parse(string line, string devices)
+    public static DiskPath Of(MountInfo mount, string devices)
     {
-        if (line.Split(" - ") is not [var mount, var filesystem] ||
-            mount.Split(' ') is not [_, _, var number, ..] ||
-            filesystem.Split(' ') is not [var type, _, var options])
-        {
-            return null;
-        }
-
-        var path = new DiskPath(type, options.Split(','));
-        var link = new DirectoryInfo(Path.Combine(devices, number));
+        var path = new DiskPath(mount.Type, mount.FilesystemOptions);
+        var link = new DirectoryInfo(Path.Combine(devices, mount.Device));
         if (!link.Exists || link.ResolveLinkTarget(returnFinalTarget: true)?.FullName is not { } device)
         {
             return path;

@@ -21,8 +21,7 @@ internal static class ListenPorts
     public static void Require(NodeSettings settings, NodeContact contact)
     {
         (IPAddress listen, string address) = (settings.Listen, contact.Address);
-        if (contact.DataAddress is { } data && !listen.Equals(IPAddress.Any) &&
-            !listen.Equals(IPAddress.IPv6Any))
+        if (contact.DataAddress is { } data && !HostPort.IsWildcard(listen))
         {
             throw new CommandException(ExitCode.Usage,
                 $"the daemon listens only at {listen}, so it cannot also use the data address {data}",

@@ -62,7 +62,7 @@ internal sealed class NodeArrival(
     /// <exception cref="CommandException">The node runs at an address that it got meanwhile.</exception>
     public async Task ConfirmAsync(string address)
     {
-        await _heard.WaitAsync(s_hearLimit, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _heard.WaitAtMostAsync(s_hearLimit, time);
         if (peers.Addresses.Of(Self.Node, Self.Address).Address != address)
         {
             await Guard.RequireAloneAsync();

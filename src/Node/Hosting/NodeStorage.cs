@@ -62,7 +62,7 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
             .SelectMany(volume => Directory.EnumerateFiles(found.Path, $"{volume.Id}-*.img"))
             .FirstOrDefault(ReplicaStore.IsCopy) is { } copy)
         {
-            throw Refusal($"{copy} is a copy of a replica's file, and may lack writes",
+            throw CommandException.Unchanged($"{copy} is a copy of a replica's file, and may lack writes",
                 "add the disk itself; if it was not used during or after the copy, see " +
                 "'qublk replica accept --help'");
         }
@@ -155,13 +155,10 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
             WereForgotten = File.Exists(image + NodeReplicas.ForgottenMark),
         };
 
-    private static CommandException Refusal(string why, string? advice = null) =>
-        new(ExitCode.Busy, $"nothing was changed: {why}", advice);
-
     // A new filesystem in its place is another disk. As this one, it would pass for sound, and nothing would
     // rebuild its replicas.
     private DiskRecord Present(DiskRecord disk) => Directory.Exists(Own.FolderOf(disk)) ? disk
-        : throw Refusal(
+        : throw CommandException.Unchanged(
             $"disk {disk.Name} is not mounted at {disk.Path}. Mount it; or, if a new disk has taken its " +
             "place, add that under another --name");
 
@@ -188,7 +185,7 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
         ];
         if (Array.Find(taken, other => PathStatus.DeviceOf(other) == device) is { } shared)
         {
-            throw Refusal(
+            throw CommandException.Unchanged(
                 $"{path} is on the same filesystem as {shared}", "mount a disk of its own there first");
         }
 
@@ -196,7 +193,7 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
             Directory.GetDirectories(path, NodeDisks.FolderPrefix + "*"),
             other => other != folder && Directory.EnumerateFiles(other, "*.img").Any()) is { } foreign)
         {
-            throw Refusal(
+            throw CommandException.Unchanged(
                 $"{foreign} holds replicas of another node or cluster, which may be the last copies",
                 "add another disk, or move that folder away");
         }

@@ -10,6 +10,6 @@ internal static class ControlLog
         log, note.Kind.LogLevel, new EventId(40, nameof(Noted)), $"{note.Kind}: {note.Text}",
         failure: null,
         new("Kind", note.Kind.Name), new("Text", note.Text),
-        new(note.Kind.Name.StartsWith("node-", StringComparison.Ordinal) ? "Peer" : "Volume", note.Subject),
+        new(note.Kind.IsAboutNode ? "Peer" : "Volume", note.Subject),
         new(LogValues.Template, "{Kind}: {Text}"));
 }

@@ -78,8 +78,7 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
                 return view;
             }
 
-            await changed.WaitAsync(s_lookPause, time, cancellationToken)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await changed.WaitAtMostAsync(s_lookPause, time, cancellationToken);
             cancellationToken.ThrowIfCancellationRequested();
         }
     }

@@ -58,18 +58,15 @@ internal static class NvmeOperations
     public static async Task MoveAsync(
         ClusterAccess cluster, PeerAttachRequest request, NodeRecord to, CancellationToken cancellationToken)
     {
-        long began = cluster.Time.GetTimestamp();
-        while (ObstacleOf(await cluster.ReadForAsync(request.Volume, cancellationToken), request.Volume, to)
-            is { } obstacle)
+        string? obstacle = await Polling.AskAsync(
+            async () =>
+                ObstacleOf(await cluster.ReadForAsync(request.Volume, cancellationToken), request.Volume, to),
+            found => found is not null, s_lookPause, s_reconnectLimit, cluster.Time, cancellationToken);
+        if (obstacle is not null)
         {
-            if (cluster.Time.GetElapsedTime(began) > s_reconnectLimit)
-            {
-                throw new CommandException(ExitCode.Busy,
-                    $"volume {request.Volume} was not moved, because {obstacle}",
-                    $"see 'qublk volume explain {request.Volume}'");
-            }
-
-            await Task.Delay(s_lookPause, cluster.Time, cancellationToken);
+            throw new CommandException(ExitCode.Busy,
+                $"volume {request.Volume} was not moved, because {obstacle}",
+                $"see 'qublk volume explain {request.Volume}'");
         }
 
         _ = await cluster.AskAsync(

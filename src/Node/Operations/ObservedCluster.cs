@@ -307,7 +307,8 @@ internal sealed class ObservedCluster
             Filling = volume.Filling,
             Origin = volume.Origin ?? (volume.Restored is [var oldest, ..] ? oldest.Filling : null),
             IsPaused = volume.IsPaused ? true : null,
-            HasCut = volume.Replicas.Any(one => ReportOf(one.Node)?.Cuts?.Contains(volume.Id) == true)
+            HasCut = volume.Replicas.Any(
+                one => ReportOf(one.Node)?.Cuts?.Contains(volume.Id, StringComparer.Ordinal) == true)
                 ? true : null,
             Standby = volume.Role == SiteRole.Standby && State.StandbyOf(volume.Id) is { } standby
                 ? StandbyView.Of(standby, State, _known.Now) : null,

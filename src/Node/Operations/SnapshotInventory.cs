@@ -126,7 +126,7 @@ internal sealed record SnapshotInventory(
             (volume, place) => volume.Replicas.All(one => one.Id != place.Replica),
             observed.ReachesDiskOf) is { } problem)
         {
-            throw new CommandException(ExitCode.Busy, $"nothing was changed: {problem}");
+            throw CommandException.Unchanged(problem);
         }
     }
 

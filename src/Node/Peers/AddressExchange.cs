@@ -1,4 +1,6 @@
+using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Wire;
 
 namespace Ublk.Node.Peers;
 
@@ -8,8 +10,7 @@ namespace Ublk.Node.Peers;
 /// </summary>
 internal sealed class AddressExchange(uint self, AddressBook book, PeerClients peers, TimeProvider time)
 {
-    private static readonly TimeSpan s_shortestPause = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan s_longestPause = TimeSpan.FromSeconds(5);
+    private static readonly Backoff s_backoff = new(TimeSpan.FromMilliseconds(100), TimeSpan.FromSeconds(5));
 
     /// <summary>Runs until it is cancelled.</summary>
     /// <param name="seeds">More addresses to try while a node does not answer.</param>
@@ -18,7 +19,7 @@ internal sealed class AddressExchange(uint self, AddressBook book, PeerClients p
         IClusterMetadata metadata, IReadOnlyList<string> seeds, CancellationToken ending)
     {
         var told = new Dictionary<uint, NodeContact[]>();
-        TimeSpan pause = s_shortestPause;
+        int rounds = 1;
         while (!ending.IsCancellationRequested)
         {
             Task changed = book.Changed;
@@ -34,10 +35,9 @@ internal sealed class AddressExchange(uint self, AddressBook book, PeerClients p
 
             bool isDone = !reached.Contains(false);
             _ = await Task.WhenAll((isDone ? [] : seeds).Select(seed => TryAsync(seed, null, ending)));
-            await changed.WaitAsync(isDone ? Timeout.InfiniteTimeSpan : pause, time, ending)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            TimeSpan longer = pause * 2 < s_longestPause ? pause * 2 : s_longestPause;
-            pause = changed.IsCompleted ? s_shortestPause : longer;
+            TimeSpan pause = isDone ? Timeout.InfiniteTimeSpan : s_backoff.After(rounds);
+            await changed.WaitAtMostAsync(pause, time, ending);
+            rounds = changed.IsCompleted ? 1 : rounds + 1;
         }
     }
 

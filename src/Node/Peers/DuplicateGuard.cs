@@ -88,8 +88,7 @@ internal sealed class DuplicateGuard(
         CommandException? refusal = null;
         while (refusal is null)
         {
-            await peers.Addresses.Changed.WaitAsync(s_period, time, ending)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await peers.Addresses.Changed.WaitAtMostAsync(s_period, time, ending);
             ending.ThrowIfCancellationRequested();
             refusal = await RefusalAsync(isListening: true, ending);
         }
@@ -108,8 +107,7 @@ internal sealed class DuplicateGuard(
             return null;
         }
 
-        bool isAnywhere = listen.Equals(IPAddress.Any) || listen.Equals(IPAddress.IPv6Any);
-        string own = PlaceAt($"{(isAnywhere ? from : listen)}");
+        string own = PlaceAt($"{(HostPort.IsWildcard(listen) ? from : listen)}");
         string? other = await OtherAsync(own, address, isListening, ending);
         return other is null ? null : new CommandException(ExitCode.BadImage,
             $"another daemon answers as node {Self.Name}, on {other}; so this one, on {own}, does not " +

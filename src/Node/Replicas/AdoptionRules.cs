@@ -33,17 +33,18 @@ internal static class AdoptionRules
 
         if (others is [var second, ..])
         {
-            throw Refusal($"both {found.Path} and {second.Path} may be the disk", "move the older one away");
+            throw CommandException.Unchanged(
+                $"both {found.Path} and {second.Path} may be the disk", "move the older one away");
         }
 
         if (node.Disk(found.Disk) is { } listed && !isMissing(listed.Name))
         {
-            throw Refusal(
+            throw CommandException.Unchanged(
                 $"{found.Path} belongs to disk {listed.Name}, which is still mounted at {listed.Path}",
                 "to move the disk, unmount it there first; if this is an older copy, move that folder away");
         }
 
-        return (name ?? found.Disk) == found.Disk ? found : throw Refusal(
+        return (name ?? found.Disk) == found.Disk ? found : throw CommandException.Unchanged(
             $"{found.Path} belongs to disk {found.Disk}", "repeat the command without --name");
     }
 
@@ -55,7 +56,4 @@ internal static class AdoptionRules
             id = state.Nodes.FirstOrDefault(one => one.Id == known)?.Predecessor;
         }
     }
-
-    private static CommandException Refusal(string why, string advice) =>
-        new(ExitCode.Busy, $"nothing was changed: {why}", advice);
 }

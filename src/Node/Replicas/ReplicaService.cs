@@ -204,7 +204,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
 
         if (ReplicaChangeRules.ObstacleOf(volume, step, jobs.All, acceptsDamage) is { } obstacle)
         {
-            throw new CommandException(ExitCode.Busy, $"nothing was changed: {obstacle}");
+            throw CommandException.Unchanged(obstacle);
         }
 
         if (step.Incarnation is { } fresh && volume.Replicas.All(one => one.Incarnation != fresh))

@@ -7,6 +7,7 @@ using Ublk.Node.Admin;
 using Ublk.Node.Operations;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Runtime;
+using Ublk.Uring;
 using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Snapshots;
@@ -126,13 +127,11 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
 
         // A detached volume does not resync, so a replica that has fallen behind would stay so.
         // A resync that has lost all its sources never ends.
-        while ((await filling.Volume.ReportAsync()).Places is var places &&
-            places.Any(place => place.Stage == ReplicaStage.Resyncing) &&
-            places.Any(place => place.Stage == ReplicaStage.InSync))
-        {
-            await Task.Delay(s_lookPause, time, cancellationToken);
-        }
-
+        await Polling.WhileAsync(
+            async () => (await filling.Volume.ReportAsync()).Places is var places &&
+                places.Any(place => place.Stage == ReplicaStage.Resyncing) &&
+                places.Any(place => place.Stage == ReplicaStage.InSync),
+            s_lookPause, time, cancellationToken);
         await SubmitAsync(filling.Volume, 0, default, s_flushLimit, cancellationToken);
         await _cluster.RecordSpanAsync(filling.Volume, record, cancellationToken);
         _ = await _cluster.AskAsync(

@@ -36,8 +36,7 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
             }
 
             Task run = own.Run ?? Task.Delay(s_answerLimit / 10, time, ended);
-            await run.WaitAsync(s_answerLimit, time, ended)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await run.WaitAtMostAsync(s_answerLimit, time, ended);
             cluster.ThrowIfStopping(ending);
             if (run.IsCompleted)
             {

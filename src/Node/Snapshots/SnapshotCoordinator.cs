@@ -216,8 +216,7 @@ internal sealed class SnapshotCoordinator(
             _ = await Task.WhenAny(open);
         }
 
-        await ((Task)Task.WhenAll(asked)).WaitAsync(grace, time)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(asked).WaitAtMostAsync(grace, time);
         return await SurvivorsAsync(asked.Where(one => one.IsCompleted));
     }
 

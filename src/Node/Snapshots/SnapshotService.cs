@@ -6,6 +6,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Operations;
 using Ublk.Node.Snapshots.Storage;
+using Ublk.Uring;
 
 namespace Ublk.Node.Snapshots;
 
@@ -290,13 +291,11 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
     // A replica that has missed the cut copies the snapshot, unless it is away or has no room.
     private async Task AwaitSafeAsync(SnapshotKey key, CancellationToken cancellationToken)
     {
-        while (cluster.Metadata.State is var state && state.VolumeWithId(key.Volume) is { } volume &&
-            state.Snapshot(key)?.IsSafe(state, volume) == false &&
-            await cluster.PendingCopiesAsync(volume, cancellationToken) > 0)
-        {
-            await Task.Delay(s_lookPause, time, cancellationToken);
-        }
-
+        await Polling.WhileAsync(
+            async () => cluster.Metadata.State is var state && state.VolumeWithId(key.Volume) is { } volume &&
+                state.Snapshot(key)?.IsSafe(state, volume) == false &&
+                await cluster.PendingCopiesAsync(volume, cancellationToken) > 0,
+            s_lookPause, time, cancellationToken);
         _ = await cluster.NewestAsync(cancellationToken);
     }
 

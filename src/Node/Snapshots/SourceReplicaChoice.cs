@@ -44,8 +44,6 @@ internal sealed record SourceReplicaVerdict(IReadOnlyList<Candidate> Sources, st
 /// <param name="WriteQuorum">W.</param>
 internal sealed record SourceReplicaChoice(IReadOnlyList<Candidate> Candidates, int WriteQuorum)
 {
-    private const string Behind = "is not in sync";
-
     /// <summary>The volume's name, for advice.</summary>
     public string Volume { get; init; } = "VOLUME";
 
@@ -86,10 +84,13 @@ internal sealed record SourceReplicaChoice(IReadOnlyList<Candidate> Candidates, 
             .ThenByDescending(one => IsKept ? one.NewestAt : null)
             .Take(Copies ?? 1)];
         return best is [var first, ..] && asked.Contains(first)
-            ? new(best, "", best.Length < Copies && Candidates.Any(one => ObstacleOf(one) == Behind))
+            ? new(best, "", best.Length < Copies && Candidates.Any(IsOnlyBehind))
             : new([], string.Join("; ", asked.Select(one => $"the replica on {one.Node} {ObstacleOf(one)}")),
-                asked.Any(one => ObstacleOf(one) == Behind));
+                asked.Any(IsOnlyBehind));
     }
+
+    private bool IsOnlyBehind(Candidate one) =>
+        !one.IsInSync && ObstacleOf(one with { IsInSync = true }) is null;
 
     private string? ObstacleOf(Candidate one) => one switch
     {
@@ -105,7 +106,7 @@ internal sealed record SourceReplicaChoice(IReadOnlyList<Candidate> Candidates, 
         { IsDamaged: true } => $"has damaged blocks (repair them with 'qublk volume scrub {Volume}')",
         { RoomBytes: <= 0 } when IsKept => // A temporary cut needs none until the volume is written.
             $"has no space ({one.Shortage ?? "its disk is nearly full, or snapshots are at their limit"})",
-        { IsInSync: false } => Behind,
+        { IsInSync: false } => "is not in sync",
         _ => null,
     };
 }

@@ -51,8 +51,7 @@ internal sealed class PullWriter(ClusterAccess cluster, TimeProvider time, Cance
             }
         }
 
-        await ((Task)run.Work).WaitAsync(s_answerLimit, time, ended)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await run.Work.WaitAtMostAsync(s_answerLimit, time, ended);
         cluster.ThrowIfStopping(ending);
         return run.Round != request.Round ? throw Replaced()
             : new PullProgress(run.Work.IsCompleted ? await run.Work : null);

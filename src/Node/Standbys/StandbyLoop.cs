@@ -21,8 +21,8 @@ internal sealed partial class StandbyLoop(
 
     private readonly ClusterAccess _cluster = operations.Cluster;
 
-    // The last round of each standby, by its ID.
-    private readonly Dictionary<string, Attempt> _attempts = new(StringComparer.Ordinal);
+    // The rounds by the standby's ID, each with the record with which it began.
+    private readonly KeyedRunner<StandbyRecord> _rounds = new(time);
 
     /// <summary>Runs until it is cancelled.</summary>
     public async Task RunAsync(CancellationToken ending)
@@ -32,54 +32,46 @@ internal sealed partial class StandbyLoop(
             ClusterState state = _cluster.Metadata.State;
             await LookAsync(state, ending);
             using var woken = new CancellationTokenSource(
-                state.Standbys.Count + _attempts.Count > 0 ? s_lookPause : Timeout.InfiniteTimeSpan, time);
+                state.Standbys.Count > 0 || _rounds.All.Any() ? s_lookPause : Timeout.InfiniteTimeSpan, time);
             using var both = CancellationTokenSource.CreateLinkedTokenSource(woken.Token, ending);
             await ((Task)_cluster.Metadata.ChangedAsync(state.Revision, both.Token))
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
         }
 
-        await Task.WhenAll(_attempts.Values.Select(attempt => attempt.Work));
+        await _rounds.DrainAsync();
     }
 
     [LoggerMessage(Level = LogLevel.Error, Message = "a standby's round has met a defect of this program")]
     private static partial void Failed(ILogger log, Exception failure);
+
+    // Whether an operator has changed or ended the standby since its round began.
+    private static bool IsOutdated(StandbyRecord began, StandbyRecord? now) => now is null ||
+        now.Policy != began.Policy || now.Access != began.Access || (now.IsSwitching && !began.IsSwitching) ||
+        (began.IsSwitching && !now.IsSwitching && now.WhyNoSwitch() == StandbyRules.CalledOff);
 
     private async Task LookAsync(ClusterState state, CancellationToken ending)
     {
         IReadOnlyList<StandbyRecord> standbys =
             _cluster.Metadata.IsLeader ? [.. state.Standbys.Where(one => !one.IsPausedIn(state))] : [];
         var current = standbys.ToDictionary(standby => standby.Id, StringComparer.Ordinal);
-        foreach ((string id, Attempt attempt) in _attempts.ToArray())
-        {
-            if (attempt.IsOutdatedBy(current.GetValueOrDefault(id)))
-            {
-                // Its end is not waited for: the versions keep it from harming its successor.
-                await attempt.Over.CancelAsync();
-                attempt.Over.Dispose();
-                _ = _attempts.Remove(id);
-            }
-        }
 
+        // The end of an outdated round is not waited for: the versions keep it from harming its successor.
+        await _rounds.DropAsync(round => IsOutdated(round.State, current.GetValueOrDefault(round.Key)));
         long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         foreach (StandbyRecord standby in standbys.Where(one => one.IsDue(state, nowMs) && IsRested(one))
-            .OrderBy(one => _attempts.GetValueOrDefault(one.Id)?.BeganAt).ToArray())
+            .OrderBy(one => _rounds.LastOf(one.Id)?.BeganAt).ToArray())
         {
             bool isFirst = standby.IsFirstCopy();
-            if (standby.IsSwitching || (isFirst ? MostFirstRounds : MostRounds) > _attempts.Values.Count(
-                other => !other.Work.IsCompleted && other.Standby.IsFirstCopy() == isFirst))
+            if (standby.IsSwitching || (isFirst ? MostFirstRounds : MostRounds) >
+                _rounds.Running.Count(other => other.State.IsFirstCopy() == isFirst))
             {
-                _attempts.GetValueOrDefault(standby.Id)?.Over.Dispose();
-                var over = CancellationTokenSource.CreateLinkedTokenSource(ending);
-                CancellationToken token = over.Token;
-                _attempts[standby.Id] = new Attempt(
-                    standby, time.GetTimestamp(), over,
-                    Task.Run(() => RoundAsync(standby, token), CancellationToken.None));
+                _rounds.Start(standby.Id, standby, over => RoundAsync(standby, over), ending);
             }
         }
     }
 
     private bool IsRested(StandbyRecord standby) =>
-        _attempts.GetValueOrDefault(standby.Id) is not { } last || (last.Work.IsCompleted &&
+        _rounds.LastOf(standby.Id) is not { } last || (!last.IsRunning &&
             time.GetElapsedTime(last.BeganAt).TotalSeconds >=
                 (standby.IsSwitching ? 1 : Math.Min(standby.Policy.EverySeconds, LongestRetrySeconds)));
 
@@ -153,15 +145,5 @@ internal sealed partial class StandbyLoop(
         {
             _cluster.Tell(volume.Name, kind, $"standby {volume.Name} {text}");
         }
-    }
-
-    /// <param name="Standby">The record with which it began.</param>
-    private sealed record Attempt(
-        StandbyRecord Standby, long BeganAt, CancellationTokenSource Over, Task Work)
-    {
-        /// <summary>Whether an operator has changed or ended the standby since.</summary>
-        public bool IsOutdatedBy(StandbyRecord? now) => now is null || now.Policy != Standby.Policy ||
-            now.Access != Standby.Access || (now.IsSwitching && !Standby.IsSwitching) ||
-            (Standby.IsSwitching && !now.IsSwitching && now.WhyNoSwitch() == StandbyRules.CalledOff);
     }
 }

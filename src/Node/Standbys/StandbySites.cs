@@ -37,23 +37,19 @@ internal sealed class StandbySites(
         await Task.WhenAll(volumes.SelectMany(
             volume => volume.Snapshots.Where(one => one.Name == name && one.IsPoint()),
             ForgetIfUnreadableAsync));
-        for (long start = time.GetTimestamp();
-            volumes.Where(one => State.VolumeWithId(one.Id)?.Snapshot(name) is null).ToArray()
-                is [_, ..] bare;)
-        {
-            try
+
+        // A round that was ended may still be taking it.
+        await new Retry(s_lookPause, time) { Limit = s_pointLimit }.CallAsync(
+            async () =>
             {
-                _ = await snapshots.CreatePointAsync(
-                    new() { Volumes = [.. bare.Select(one => one.Name)], Name = name }, ended);
-                return;
-            }
-            catch (CommandException busy)
-                when (busy.Code == ExitCode.Busy && time.GetElapsedTime(start) < s_pointLimit)
-            {
-                // A round that was ended may still be taking it.
-                await Task.Delay(s_lookPause, time, ended);
-            }
-        }
+                string[] bare = [.. volumes.Where(one => State.VolumeWithId(one.Id)?.Snapshot(name) is null)
+                    .Select(one => one.Name)];
+                if (bare.Length > 0)
+                {
+                    _ = await snapshots.CreatePointAsync(new() { Volumes = bare, Name = name }, ended);
+                }
+            },
+            failure => failure is CommandException { Code: ExitCode.Busy }, ended);
     }
 
     public async Task ExpireAsync(VolumeRecord volume, string name)

@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Wire;
 
 namespace Ublk.Node.Upkeep;
 
@@ -9,9 +10,10 @@ internal sealed class JobBackoff(long patienceMs)
     private readonly Dictionary<string, (JobRecord Last, int Count, long AtMs)> _byTitle =
         new(StringComparer.Ordinal);
 
-    private HashSet<ulong> _running = [];
+    private readonly Backoff _backoff =
+        new(TimeSpan.FromMilliseconds(2 * Goal.GoneMs), TimeSpan.FromMilliseconds(6 * patienceMs));
 
-    private long LongestMs => 6 * patienceMs;
+    private HashSet<ulong> _running = [];
 
     public void Follow(IReadOnlyList<JobRecord> jobs, long nowMs)
     {
@@ -25,7 +27,8 @@ internal sealed class JobBackoff(long patienceMs)
             }
         }
 
-        foreach (var old in _byTitle.Where(one => nowMs - one.Value.AtMs > 2 * LongestMs))
+        double keptMs = 2 * _backoff.Longest.TotalMilliseconds;
+        foreach (var old in _byTitle.Where(one => nowMs - one.Value.AtMs > keptMs))
         {
             Forget(old.Key);
         }
@@ -42,8 +45,7 @@ internal sealed class JobBackoff(long patienceMs)
             return null;
         }
 
-        long pauseMs =
-            last.IsCancelled ? patienceMs : Math.Min(Goal.GoneMs << Math.Min(count, 10), LongestMs);
+        long pauseMs = last.IsCancelled ? patienceMs : (long)_backoff.After(count).TotalMilliseconds;
         return nowMs - atMs >= pauseMs ? null : new(
             $"job {last.Id} ({last.Title}) is repeated only after {Durations.Format(pauseMs / 1000)}; its " +
             $"result was: {last.Result}", LimitMs: null);

@@ -56,7 +56,7 @@ internal sealed partial class NodeReplicas
     public async Task StartAsync()
     {
         await Task.WhenAll(Disks.All.Select(disk => Task.Run(() => disk.Check(isDoubted: false))))
-            .WaitAsync(s_checkPause, _time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            .WaitAtMostAsync(s_checkPause, _time);
         _ = await TryServeAsync(_metadata.State, s_openLimit);
     }
 

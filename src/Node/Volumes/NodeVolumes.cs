@@ -134,8 +134,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
                 Forget(lost);
             }
 
-            await LeftOf(request.Volume).WaitAsync(s_leftLimit, host.Time, cancellationToken)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await LeftOf(request.Volume).WaitAtMostAsync(s_leftLimit, host.Time, cancellationToken);
             if (FindOrBegin(request.Volume) is { } there)
             {
                 if (request.IsDevice && there.Frontends.DeviceEnd is { } end)
@@ -321,20 +320,8 @@ internal sealed partial class NodeVolumes(VolumeServices host)
         }
     }
 
-    private async Task<ClusterState> ReadAsync(CancellationToken ending)
-    {
-        while (true)
-        {
-            try
-            {
-                return await host.Metadata.ReadAsync(ending);
-            }
-            catch (MetadataException)
-            {
-                await Task.Delay(s_lookPause, host.Time, ending);
-            }
-        }
-    }
+    private Task<ClusterState> ReadAsync(CancellationToken ending) => new Retry(s_lookPause, host.Time)
+        .CallAsync(() => host.Metadata.ReadAsync(ending), failure => failure is MetadataException, ending);
 
     private async Task DropAsync(string volume, string why)
     {

@@ -233,8 +233,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
         _ = Interlocked.Add(ref _filledBytes, operation == BlockOperation.Read ? 0 : range.LengthBytes);
         var request = new OwnRequest(_local, Gone, operation, range, bytes);
         await _local.Loop.InvokeAsync(request.Start);
-        await ((Task)Task.WhenAny(request.Ended, Gone)).WaitAsync(limit, _host.Time, cancellationToken)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAny(request.Ended, Gone).WaitAtMostAsync(limit, _host.Time, cancellationToken);
         if (!request.Ended.IsCompleted)
         {
             await _local.Loop.InvokeAsync(request.Drop);

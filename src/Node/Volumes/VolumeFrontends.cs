@@ -223,23 +223,10 @@ internal sealed class VolumeFrontends(
     /// Like an unforced <see cref="StopAsync"/>, but waits a while for the device to be closed. When a guest
     /// closes it, udev opens it to look for filesystems, and on a shared volume that waits for the turn.
     /// </summary>
-    public async Task StopWhenClosedAsync()
-    {
-        long start = host.Time.GetTimestamp();
-        while (true)
-        {
-            try
-            {
-                await StopAsync(isForced: false);
-                return;
-            }
-            catch (Exception busy) when (ExitCodes.Of(busy) == ExitCode.Busy && _device is not null &&
-                host.Time.GetElapsedTime(start) < s_probeLimit)
-            {
-                await Task.Delay(s_probePause, host.Time);
-            }
-        }
-    }
+    public Task StopWhenClosedAsync() =>
+        new Retry(s_probePause, host.Time) { Limit = s_probeLimit }.CallAsync(
+            () => StopAsync(isForced: false),
+            busy => ExitCodes.Of(busy) == ExitCode.Busy && _device is not null, CancellationToken.None);
 
     /// <summary>
     /// Prepares for daemon shutdown, before the volume stops. From now on, failed requests are not reported

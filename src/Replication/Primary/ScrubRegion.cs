@@ -24,8 +24,9 @@ internal sealed class ScrubRegion(ScrubWorld world)
     private const int Words = Blocks / 64;
     private const int MaxAttempts = 16;
     private const int Free = -1;
-    private const long RetryNs = 2_000_000;
-    private const int MaxRetryDoublings = 12;
+
+    private static readonly Backoff s_backoff =
+        new(TimeSpan.FromMilliseconds(2), TimeSpan.FromMilliseconds(8192));
 
     private static readonly byte[] s_zeros = new byte[Block];
 
@@ -243,7 +244,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
     {
         _awaited = default;
         _source = Free;
-        _compareAt = world.Now + (RetryNs << Math.Min(_attempts, MaxRetryDoublings));
+        _compareAt = world.Now + (long)s_backoff.After(_attempts + 1).TotalNanoseconds;
     }
 
     private void Judge()

@@ -1,5 +1,6 @@
 using Ublk.Replication.Primary;
 using Ublk.Replication.State;
+using Ublk.Uring;
 using Ublk.Wire;
 
 namespace Ublk.Replication.Runtime;
@@ -106,9 +107,7 @@ public sealed partial class ClusterVolumeTarget
         }
 
         // Nothing else would begin the next attempt, so a full mailbox must not lose the answer.
-        while (!Loop.Post(then) && !IsStopping)
-        {
-            await Task.Delay(_options.Tick, _time).ConfigureAwait(false);
-        }
+        await Polling.WhileAsync(() => !Loop.Post(then) && !IsStopping, _options.Tick, _time, default)
+            .ConfigureAwait(false);
     }
 }

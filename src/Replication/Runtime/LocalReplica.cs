@@ -55,8 +55,7 @@ internal sealed class LocalReplica : IReplicaHome
     /// </summary>
     public static readonly TimeSpan CloseLimit = TimeSpan.FromSeconds(10);
 
-    private const long FirstPauseNs = 50_000_000;
-    private const int MaxDoublings = 8; // 12.8 seconds.
+    private static readonly Backoff s_backoff = new(TimeSpan.FromSeconds(0.05), TimeSpan.FromSeconds(12.8));
 
     private readonly LocalReplicaSettings _settings;
     private readonly Loop _loop;
@@ -157,7 +156,7 @@ internal sealed class LocalReplica : IReplicaHome
     /// <summary>Something failed: the next attempt waits.</summary>
     public void Pause()
     {
-        NextAttemptAt = _loop.NowNs + (FirstPauseNs << Math.Min(_failures, MaxDoublings));
+        NextAttemptAt = _loop.NowNs + (long)s_backoff.After(_failures + 1).TotalNanoseconds;
         _failures++;
     }
 

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Buffers.Binary;
 using Ublk.Uring.Native;
 using Ublk.Wire;
@@ -234,8 +235,9 @@ public static class ChecksumFile
     // zeros is left as it is, except at the start: a small file is cheaper to write at once.
     private static int Fill(FileHandle file, long from, long end, bool isKnown, bool isAllocated)
     {
-        byte[] bytes = new byte[Math.Min(FillBytes, end - from)];
-        Array.Fill(bytes, isKnown ? (byte)0 : byte.MaxValue);
+        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(FillBytes);
+        Span<byte> bytes = lent.Memory.Span[..(int)Math.Min(FillBytes, end - from)];
+        bytes.Fill(isKnown ? (byte)0 : byte.MaxValue);
         for (long at = from; at < end; at += bytes.Length)
         {
             if (isKnown && isAllocated && at > FillBytes && file.IsHole(at, bytes.Length))
@@ -243,7 +245,7 @@ public static class ChecksumFile
                 continue;
             }
 
-            int result = Write(file, bytes.AsSpan(0, (int)Math.Min(bytes.Length, end - at)), at);
+            int result = Write(file, bytes[..(int)Math.Min(bytes.Length, end - at)], at);
             if (result < 0)
             {
                 return result;

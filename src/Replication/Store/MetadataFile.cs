@@ -1,3 +1,4 @@
+using System.Buffers;
 using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Store;
@@ -25,7 +26,9 @@ internal static class MetadataFile
     public static void Erase(FileStream file, Superblock superblock, bool isAllocated)
     {
         using FileHandle holes = FileHandle.Open(file.Name, FileAccess.Read);
-        byte[] zeros = new byte[ZeroBytes];
+        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(ZeroBytes);
+        Span<byte> zeros = lent.Memory.Span;
+        zeros.Clear();
         for (long at = 0; at < superblock.FileBytes; at += ZeroBytes)
         {
             bool isBetween = at >= RingLayout.OffsetOfSlot(RingLayout.ShortRecords) &&
@@ -36,8 +39,7 @@ internal static class MetadataFile
             }
 
             RandomAccess.Write(
-                file.SafeFileHandle, zeros.AsSpan(0, (int)Math.Min(ZeroBytes, superblock.FileBytes - at)),
-                at);
+                file.SafeFileHandle, zeros[..(int)Math.Min(ZeroBytes, superblock.FileBytes - at)], at);
             if (at == 0)
             {
                 file.Flush(flushToDisk: true);

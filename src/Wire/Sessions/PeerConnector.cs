@@ -14,8 +14,6 @@ namespace Ublk.Wire.Sessions;
 /// </summary>
 public sealed class PeerConnector : IAsyncDisposable
 {
-    private const int MaxDoublings = 16;
-
     private readonly PeerConnectorOptions _options;
     private readonly IConnectionFactory _factory;
     private readonly EndPoint _endPoint;
@@ -167,10 +165,8 @@ public sealed class PeerConnector : IAsyncDisposable
         }
 
         Tell(PeerStage.Pausing, 0, Snapshot.LastFailure);
-        double pause = _options.FirstPause.TotalMilliseconds * (1 << Math.Min(_shortLived, MaxDoublings));
-        await Task.Delay(
-            TimeSpan.FromMilliseconds(Math.Min(pause, _options.LongestPause.TotalMilliseconds)), _time, token)
-            .ConfigureAwait(false);
+        TimeSpan pause = new Backoff(_options.FirstPause, _options.LongestPause).After(_shortLived + 1);
+        await Task.Delay(pause, _time, token).ConfigureAwait(false);
     }
 
     private void Failed(Exception failure)

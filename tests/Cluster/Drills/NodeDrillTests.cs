@@ -1,5 +1,7 @@
 using System.Text.Json;
+using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Drills;
@@ -38,6 +40,17 @@ public sealed class NodeDrillTests
     {
         JsonElement report = await cluster.PassAsync(DrillCluster.OnGamma("nvme-kill", 6));
         Assert.Contains("for NVMe host", $"{report.GetProperty("timeline")}");
+    });
+
+    // Nothing starts the killed daemon again, and the drill waits a minute for it.
+    [Fact]
+    public Task AFaultThatDoesNotEndIsCritical() => DrillCluster.RunAsync("node", async cluster =>
+    {
+        await cluster.UntilReadyAsync();
+        Outcome outcome = await cluster.AskAsync([.. DrillCluster.OnGamma("kill", 6), "--json"]);
+        Assert.Equal("fail", DrillCluster.VerdictOf(outcome.Json));
+        Assert.Contains("the end of the fault is not confirmed", $"{outcome.Json.GetProperty("reasons")}");
+        await cluster.Alpha.UntilEventAsync(EventKinds.DrillStuck);
     });
 
     [Fact]

@@ -47,10 +47,12 @@ public sealed class AdminConsentTests
                 $"that is not '{name}'; nothing was done", refused.Error, StringComparison.Ordinal);
         }
 
-        // A prompt may read the list of volumes.
-        Assert.DoesNotContain(host.Operations.Calls, one => one != "volumes");
+        // The prompt of a deletion reads the volumes, to show what would be lost.
+        IEnumerable<string> Calls() => host.Operations.Calls
+            .Where(one => one != "volumes" || !line.StartsWith("volume delete", StringComparison.Ordinal));
+        Assert.Empty(Calls());
         Assert.Equal(0, (await host.RunAsync(line, name)).Code);
-        Assert.Equal(call, string.Join("; ", host.Operations.Calls.Where(one => one != "volumes")));
+        Assert.Equal(call, string.Join("; ", Calls()));
     }
 
     [Theory]

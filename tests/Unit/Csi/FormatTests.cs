@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.Csi;
 using Ublk.Csi.Kubernetes;
 using Ublk.Csi.Mounting;
@@ -34,7 +35,7 @@ public sealed class FormatTests
     public void AFailedFilesystemIsToldFromAReadOnlyOne(string end, bool isReadOnly, bool hasFailed) =>
         Assert.Equal(
             new Mount("/mnt/a b", "259:0", "/", "ext4", isReadOnly, hasFailed),
-            Mount.Parse($@"36 35 259:0 / /mnt/a\040b {end}"));
+            Mount.Of(MountInfo.Parse($@"36 35 259:0 / /mnt/a\040b {end}")));
 
     [Theory]
     [InlineData("pvc-1", "^pvc-1$")]

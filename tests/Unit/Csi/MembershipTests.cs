@@ -6,6 +6,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Csi.Daemons;
 using Ublk.Csi.Kubernetes;
 using Ublk.Csi.Membership;
+using Ublk.Tests.Unit.Uring;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Csi;
@@ -91,27 +92,20 @@ public sealed class MembershipTests
     [Fact]
     public void ARemovedNodeSetsItsFilesAsideOnceAlsoInItsDiskFile()
     {
-        DirectoryInfo root = Directory.CreateTempSubdirectory();
-        try
+        using TempDirectory first = new(), second = new();
+        (string data, string pool) = (first.Root, second.Root);
+        PodFiles.MarkRemoved(data);
+        foreach (string text in (string[])["old", "new"])
         {
-            string data = root.CreateSubdirectory("a").FullName, pool = root.CreateSubdirectory("b").FullName;
-            PodFiles.MarkRemoved(data);
-            foreach (string text in (string[])["old", "new"])
-            {
-                File.WriteAllText($"{data}/file", text);
-                File.WriteAllText($"{pool}/file", text);
-                PodFiles.SetAsideIfRemoved(data, pool, DateTimeOffset.UnixEpoch);
-            }
-
-            foreach (string disk in (string[])[data, pool])
-            {
-                Assert.Equal("old", File.ReadAllText($"{disk}/removed/19700101-000000/file"));
-                Assert.Equal("new", File.ReadAllText($"{disk}/file"));
-            }
+            File.WriteAllText($"{data}/file", text);
+            File.WriteAllText($"{pool}/file", text);
+            PodFiles.SetAsideIfRemoved(data, pool, DateTimeOffset.UnixEpoch);
         }
-        finally
+
+        foreach (string disk in (string[])[data, pool])
         {
-            root.Delete(recursive: true);
+            Assert.Equal("old", File.ReadAllText($"{disk}/removed/19700101-000000/file"));
+            Assert.Equal("new", File.ReadAllText($"{disk}/file"));
         }
     }
 

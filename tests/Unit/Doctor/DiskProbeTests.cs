@@ -56,9 +56,8 @@ public sealed class DiskProbeTests
         File.WriteAllText($"{queue}/rotational", "1\n");
         File.WriteAllText($"{partition}/partition", "1\n");
         _ = Directory.CreateSymbolicLink($"{sys.Root}/8:1", $"{device}/part");
-        CheckReport check = DiskRules.Flushes(
-            DiskPath.Parse($"36 35 8:1 / /mnt rw,noatime master:1 - {filesystem}", sys.Root), medianUs,
-            "/mnt");
+        var mount = MountInfo.Parse($"36 35 8:1 / /mnt rw,noatime master:1 - {filesystem}");
+        CheckReport check = DiskRules.Flushes(DiskPath.Of(mount, sys.Root), medianUs, "/mnt");
         Assert.Equal(result, check.Result);
         Assert.Contains(detail, check.Detail);
     }

@@ -1,3 +1,4 @@
+using System.Reflection;
 using System.Text.Json;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Monitoring.Conditions;
@@ -28,6 +29,28 @@ public sealed class EventKindTests
         Assert.All(EventKinds.All.Where(kind => kind.Severity > EventSeverity.Note), kind => Assert.Contains(
             $"| `{kind}` | {ValueWords.Of(kind.Severity)} | " +
             (EventKinds.EndOf(kind) is { } end ? $"`{end}` |" : "|"), manual));
+    }
+
+    [Fact]
+    public void TheProgramUsesEachKindAndATestNamesEachCriticalOne()
+    {
+        static string CodeIn(string folder) => string.Concat(
+            from file in Repository.Files
+            where file.StartsWith(folder, StringComparison.Ordinal) && Path.GetExtension(file) != ".txt"
+            where Path.GetFileName(file) != $"{nameof(EventKindTests)}.cs"
+            select File.ReadAllText(Repository.Full(file)));
+
+        (string program, string tests) = (CodeIn("src/"), CodeIn("tests/"));
+        FieldInfo[] fields = typeof(EventKinds).GetFields();
+        Assert.NotEmpty(fields);
+        Assert.Empty(
+            from field in fields
+            let kind = (EventKind)field.GetValue(null)!
+            let name = $"EventKinds.{field.Name}"
+            where !program.Contains(name, StringComparison.Ordinal) ||
+                (kind.Severity == EventSeverity.Critical && !tests.Contains(name, StringComparison.Ordinal) &&
+                    !tests.Contains($"\"{kind}\"", StringComparison.Ordinal))
+            select name);
     }
 
     [Theory]

@@ -26,6 +26,5 @@ internal sealed record NvmePort(NodeRecord Node, string Host, int Port)
 
     /// <summary>A node that listens on all addresses is reached at the host of its own address.</summary>
     public static string HostOf(IPEndPoint at, string own) =>
-        at.Address.Equals(IPAddress.Any) || at.Address.Equals(IPAddress.IPv6Any)
-            ? HostPort.HostOf(own).Trim('[', ']') : $"{at.Address}";
+        HostPort.IsWildcard(at.Address) ? HostPort.HostOf(own).Trim('[', ']') : $"{at.Address}";
 }

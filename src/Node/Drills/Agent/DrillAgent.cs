@@ -7,6 +7,7 @@ using Ublk.Node.Drills.Faults;
 using Ublk.Node.Drills.History;
 using Ublk.Node.Hosting;
 using Ublk.Node.Volumes;
+using Ublk.Uring;
 using Ublk.Uring.Native;
 using Ublk.Wire;
 
@@ -216,11 +217,8 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
 
     private async Task CloseIfAbandonedAsync(Work work)
     {
-        while (_work == work && SilentNs < AbandonedNs)
-        {
-            await Task.Delay(TimeSpan.FromSeconds(5), time);
-        }
-
+        await Polling.WhileAsync(
+            () => _work == work && SilentNs < AbandonedNs, TimeSpan.FromSeconds(5), time, default);
         await _changes.RunAsync(async () =>
         {
             if (_work == work)

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Ublk.Common;
+using Ublk.Uring;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Drills.Faults;
@@ -41,9 +42,6 @@ internal sealed class HoldFile(string run)
             Output.Note($"a drill keeps this daemon down for some seconds; to end that: rm {Path}");
         }
 
-        while (Holds())
-        {
-            await Task.Delay(s_look, time);
-        }
+        await Polling.WhileAsync(Holds, s_look, time, CancellationToken.None);
     }
 }

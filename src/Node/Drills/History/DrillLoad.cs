@@ -78,7 +78,7 @@ internal sealed class DrillLoad
     public async Task StopAsync()
     {
         _isStopping = true;
-        await _running.WaitAsync(s_stopLimit, _time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _running.WaitAtMostAsync(s_stopLimit, _time);
         if (!_running.IsCompleted)
         {
             _ = _givenUp.TrySetResult();

@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.Node.Hosting;
 using Ublk.Wire;
 
@@ -24,8 +25,7 @@ internal sealed class BackgroundTask : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await Task.WhenAll(_ending.CancelAsync(), _running).WaitAsync(s_stopLimit, _time)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(_ending.CancelAsync(), _running).WaitAtMostAsync(s_stopLimit, _time);
         _ending.Dispose();
     }
 }

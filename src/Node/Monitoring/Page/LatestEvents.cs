@@ -28,8 +28,7 @@ internal sealed class LatestEvents(Func<string, AuditRequest, Task<AuditPage>> r
             Tail tail = _tails[node.Id];
             return tail.Fetch = tail.Fetch.IsCompleted ? FetchAsync(node.Name, tail) : tail.Fetch;
         })];
-        await Task.WhenAll(asked).WaitAsync(s_patience, time)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(asked).WaitAtMostAsync(s_patience, time);
         ILookup<bool, AuditRecord> newest = _tails.Values.SelectMany(tail => tail.Records)
             .OrderByDescending(record => record.At).ThenByDescending(record => record.Seq)
             .ToLookup(IsRequest);

@@ -169,19 +169,7 @@ internal sealed class BackupScheduler(
     }
 
     // Without its record the work would be due again at once.
-    private async Task RecordAsync(RecordBackup record, CancellationToken ending)
-    {
-        while (true)
-        {
-            try
-            {
-                _ = await metadata.ExecuteAsync(record, ending);
-                return;
-            }
-            catch (MetadataException)
-            {
-                await Task.Delay(s_recordPause, time, ending);
-            }
-        }
-    }
+    private Task<CommandAnswer> RecordAsync(RecordBackup record, CancellationToken ending) =>
+        new Retry(s_recordPause, time).CallAsync(
+            () => metadata.ExecuteAsync(record, ending), failure => failure is MetadataException, ending);
 }

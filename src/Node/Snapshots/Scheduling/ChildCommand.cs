@@ -59,8 +59,7 @@ internal static class ChildCommand
 
         // Limited: it may hang in a dead mount, and a program that it left behind may keep its output open.
         await Task.WhenAll(child.WaitForExitAsync(CancellationToken.None), output, error)
-            .WaitAsync(s_grace + TimeSpan.FromSeconds(1), time, CancellationToken.None)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            .WaitAtMostAsync(s_grace + TimeSpan.FromSeconds(1), time, CancellationToken.None);
         await gone.CancelAsync();
         await Task.WhenAll((Task)output, error).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!child.HasExited)

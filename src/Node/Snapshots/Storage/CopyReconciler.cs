@@ -3,6 +3,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Wire;
 
 namespace Ublk.Node.Snapshots.Storage;
 
@@ -32,9 +33,9 @@ internal sealed class CopyReconciler(
 
     private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan s_retryPause = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_longestPause = TimeSpan.FromMinutes(1);
+    private static readonly Backoff s_backoff = new(s_retryPause, TimeSpan.FromMinutes(1));
 
-    private readonly ConcurrentDictionary<string, Upkeep> _volumes = new(StringComparer.Ordinal);
+    private readonly KeyedRunner<Upkeep> _volumes = new(time);
 
     /// <summary>Runs until it is cancelled.</summary>
     public async Task RunAsync(CancellationToken ending)
@@ -45,9 +46,8 @@ internal sealed class CopyReconciler(
             ClusterState state = metadata.State;
             Task changed = Task.WhenAny(
                 store.Changed, metadata.ChangedAsync(state.Revision, woken.Token));
-            await changed.WaitAsync(
-                Look(state, ending) ? s_retryPause : Timeout.InfiniteTimeSpan, time, ending)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            bool isLeft = await StartDueAsync(state, ending);
+            await changed.WaitAtMostAsync(isLeft ? s_retryPause : Timeout.InfiniteTimeSpan, time, ending);
             await woken.CancelAsync();
             await Task.Delay(s_lookPause, time, ending)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -57,7 +57,7 @@ internal sealed class CopyReconciler(
     public async Task<int> PendingAsync(string id, CancellationToken ended)
     {
         ClusterState state = await metadata.ReadAsync(ended);
-        Upkeep upkeep = _volumes.GetValueOrDefault(id) ?? new();
+        Upkeep upkeep = _volumes.LastOf(id)?.State ?? new();
         int count = 0;
         if (state.VolumeWithId(id) is { } volume)
         {
@@ -80,29 +80,27 @@ internal sealed class CopyReconciler(
     };
 
     // Returns whether any work is left.
-    private bool Look(ClusterState state, CancellationToken ending)
+    private async Task<bool> StartDueAsync(ClusterState state, CancellationToken ending)
     {
         ILookup<string, KeptCopy> own =
             store.Copies.ToLookup(copy => copy.Key.Volume, StringComparer.Ordinal);
         var concerned = state.Volumes.Where(volume => volume.Standing == VolumeStanding.Ready &&
             (volume.StoredSnapshots is not null || own.Contains(volume.Id)))
             .ToDictionary(volume => volume.Id, StringComparer.Ordinal);
-        foreach (var gone in
-            _volumes.Where(one => !concerned.ContainsKey(one.Key) && one.Value.Work.IsCompleted))
-        {
-            _ = _volumes.TryRemove(gone);
-        }
-
+        await _volumes.DropAsync(run => !run.IsRunning && !concerned.ContainsKey(run.Key));
         bool isLeft = false;
         foreach ((string id, VolumeRecord volume) in concerned)
         {
-            Upkeep upkeep = _volumes.GetOrAdd(id, _ => new());
-            if (!upkeep.Work.IsCompleted || upkeep.Settled is not var (record, copies) ||
+            KeyedRun<Upkeep>? last = _volumes.LastOf(id);
+            Upkeep upkeep = last?.State ?? new();
+            if (last is { IsRunning: true } || upkeep.Settled is not var (record, copies) ||
                 !ReferenceEquals(record, volume) || !own[id].SequenceEqual(copies))
             {
                 isLeft = true;
-                upkeep.Work = upkeep.Work.IsCompleted ? Task.Run(() => WorkAsync(id, upkeep, ending), ending)
-                    : upkeep.Work;
+                _volumes.Start(
+                    id, upkeep,
+                    _ => Background.WatchAsync("upkeep of snapshots", WorkAsync(id, upkeep, ending), ending),
+                    ending);
             }
         }
 
@@ -149,8 +147,7 @@ internal sealed class CopyReconciler(
 
     private bool IsPaused(Upkeep upkeep, CopyAction step) =>
         upkeep.Failures.TryGetValue(KeyOf(step), out (long At, int Count) last) &&
-        time.GetElapsedTime(last.At).TotalSeconds <
-            Math.Min(s_longestPause.TotalSeconds, Math.Pow(2, last.Count - 1));
+        time.GetElapsedTime(last.At) < s_backoff.After(last.Count);
 
     // The image comes first. A copy that did not fit is tried again only when there is more room.
     private async Task<bool> IsPossibleAsync(VolumeRecord volume, CopyAction step, Upkeep upkeep) =>
@@ -240,8 +237,6 @@ internal sealed class CopyReconciler(
     // What is remembered of one volume.
     private sealed class Upkeep
     {
-        public Task Work { get; set; } = Task.CompletedTask;
-
         // The record and the copies for which nothing was left to do.
         public (VolumeRecord Record, KeptCopy[] Copies)? Settled { get; set; }
 

@@ -24,8 +24,7 @@ internal sealed class CopyScrubber(SnapshotStore store, IRpcClient nodes, Volume
             _scrubs[request.Volume] = (request.Run, work);
         }
 
-        await ((Task)work).WaitAsync(s_answerLimit, host.Time, ended)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await work.WaitAtMostAsync(s_answerLimit, host.Time, ended);
         return work.IsCompleted ? await work : new CopyScrubReport(IsDone: false, 0, 0, []);
     }
 

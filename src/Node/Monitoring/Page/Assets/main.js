@@ -132,7 +132,18 @@ function pointAt(atMs) {
   showPlots();
 }
 
+const toggling = (choice, show) => () => {
+  view[choice] = !view[choice];
+  show();
+};
+
 const actions = {
+  problems: toggling('showsAllProblems', showOverview),
+  requests: toggling('showsAllRequests', showEvents),
+  risks: toggling('showsAllRisks', showOverview),
+  nodes: toggling('showsAllNodes', showOverview),
+  events: toggling('showsAllEvents', showEvents),
+  drills: toggling('showsAllDrills', showDrills),
   filter(filter, button) {
     byId('filter').value = filter;
     filterBy(filter);
@@ -150,14 +161,6 @@ const actions = {
     getSelection().selectAllChildren(button.previousSibling);
     await navigator.clipboard?.writeText(line).catch(() => {});
   },
-  problems() {
-    view.showsAllProblems = !view.showsAllProblems;
-    showOverview();
-  },
-  requests() {
-    view.showsAllRequests = !view.showsAllRequests;
-    showEvents();
-  },
   rows() {
     view.rows = Math.min(mostRows, view.rows * 2);
     feeds.cluster.start();
@@ -171,22 +174,6 @@ const actions = {
   plot(volume) {
     plot(volume);
     byId('plots').focus();
-  },
-  risks() {
-    view.showsAllRisks = !view.showsAllRisks;
-    showOverview();
-  },
-  nodes() {
-    view.showsAllNodes = !view.showsAllNodes;
-    showOverview();
-  },
-  events() {
-    view.showsAllEvents = !view.showsAllEvents;
-    showEvents();
-  },
-  drills() {
-    view.showsAllDrills = !view.showsAllDrills;
-    showDrills();
   },
 };
 

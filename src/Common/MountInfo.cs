@@ -1,0 +1,32 @@
+using System.Text.RegularExpressions;
+
+namespace Ublk.Common;
+
+/// <summary>A line of /proc/self/mountinfo, as proc_pid_mountinfo(5) describes it.</summary>
+/// <param name="Id">The number of the mount.</param>
+/// <param name="Device">That of its filesystem, as MAJOR:MINOR.</param>
+/// <param name="Root">The path within that filesystem.</param>
+/// <param name="Options">Those of this mount.</param>
+/// <param name="FilesystemOptions">Those that all mounts of the filesystem share.</param>
+internal sealed partial record MountInfo(
+    string Id, string Device, string Root, string Target, string[] Options, string Type,
+    string[] FilesystemOptions)
+{
+    // File.ReadLines would also split at a carriage return, which the kernel does not escape.
+    public static IEnumerable<MountInfo> All() => File.ReadAllText("/proc/self/mountinfo")
+        .Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(Parse);
+
+    public static MountInfo Parse(string line)
+    {
+        string[] words = line.Split(' ');
+        return new MountInfo(
+            words[0], words[2], Unescaped(words[3]), Unescaped(words[4]), words[5].Split(','),
+            words[Array.IndexOf(words, "-", 6) + 1], words[^1].Split(','));
+    }
+
+    private static string Unescaped(string text) =>
+        Escape().Replace(text, match => $"{(char)Convert.ToInt32(match.Value[1..], 8)}");
+
+    [GeneratedRegex(@"\\[0-7]{3}", RegexOptions.None, matchTimeoutMilliseconds: 1000)]
+    private static partial Regex Escape();
+}
