@@ -152,8 +152,10 @@ internal sealed partial class ServedVolume
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
-            OnStartFailed(
-                "served", failure, $"detach it and attach it again: qublk volume detach {Name} --force");
+            _hasStartFailed = true;
+            _attachment.Tell(EventKinds.ResumeFailed,
+                $"volume {Name} is served, but its device or NBD export did not start: " +
+                $"{failure.Message}; detach it and attach it again: qublk volume detach {Name} --force");
         }
 
         await FollowAsync();
@@ -184,18 +186,13 @@ internal sealed partial class ServedVolume
             }
             catch (Exception failure) when (ExitCodes.Of(failure) is not null)
             {
-                OnStartFailed("shared with this node", failure, $"see 'qublk volume explain {Name}'");
+                _hasStartFailed = true;
+                _attachment.Tell(EventKinds.ResumeFailed,
+                    $"volume {Name} is shared with this node, but its device or NBD " +
+                    $"export did not start: {failure.Message}; see 'qublk volume explain {Name}'");
                 return false;
             }
         }
-    }
-
-    private void OnStartFailed(string state, Exception failure, string advice)
-    {
-        _hasStartFailed = true;
-        _attachment.Tell(EventKinds.ResumeFailed,
-            $"volume {Name} is {state}, but its device or NBD export did not start: {failure.Message}; " +
-            advice);
     }
 
     // Replicas know whether another node was given the volume, but only the metadata knows of a forced detach

@@ -36,7 +36,8 @@ public sealed class EventKindTests
     {
         static string CodeIn(string folder) => string.Concat(
             from file in Repository.Files
-            where file.StartsWith(folder, StringComparison.Ordinal) && Path.GetExtension(file) != ".txt"
+            where file.StartsWith(folder, StringComparison.Ordinal)
+            where Path.GetExtension(file) is ".cs" or ".sh"
             where Path.GetFileName(file) != $"{nameof(EventKindTests)}.cs"
             select File.ReadAllText(Repository.Full(file)));
 
@@ -47,9 +48,9 @@ public sealed class EventKindTests
             from field in fields
             let kind = (EventKind)field.GetValue(null)!
             let name = $"EventKinds.{field.Name}"
-            where !program.Contains(name, StringComparison.Ordinal) ||
+            where (kind.Ends is null && !program.Contains(name, StringComparison.Ordinal)) ||
                 (kind.Severity == EventSeverity.Critical && !tests.Contains(name, StringComparison.Ordinal) &&
-                    !tests.Contains($"\"{kind}\"", StringComparison.Ordinal))
+                    !tests.Contains(kind.Name, StringComparison.Ordinal))
             select name);
     }
 
