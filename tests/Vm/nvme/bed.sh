@@ -45,6 +45,8 @@ host() {
 # shown VOLUME FILTER [NODE]: a part of the volume's JSON. It fails if that is false or null.
 shown() { node "${3:-1}" volume show "$1" --json | jq -er "$2"; }
 
+is_stopped() { [[ -z $(cluster_pid "$1") ]]; }
+
 # isolate I ADDRESSES: a node silently drops all packets from and to these, until rejoin I.
 isolate() {
     in_node "$1" nft "table ip fault {
@@ -82,7 +84,15 @@ bed_begin() {
         in_node "$i" ip link set to4 up
         in_node "$i" ip route add 10.97.84.0/24 via 10.97.84.1 dev to4 onlink
     done
+    host_begin "$1"
+    within 60 cluster_has_voters 3
+}
 
+# host_begin KERNEL: boots the host, which remembers nothing of an earlier boot.
+host_begin() {
+    local router
+    router=$(cluster_namespace 4)
+    rm -f "$cluster/in" "$cluster/out"
     nsenter --net="/run/netns/$router" eng/vm --kernel "$1" --modules nvme-tcp --strict-log --timeout 3600 \
         --net "tap:host,$host_address/24" --env "HOST_NAME=$host_name" -- \
         busybox nc -l -p 23 -e tests/Vm/nvme/host.sh &
@@ -93,7 +103,6 @@ bed_begin() {
         "$host_address" <"$cluster/in" >"$cluster/out" 2>/dev/null &
     terminal=$!
     exec {to_host}>"$cluster/in" {from_host}<"$cluster/out"
-    within 60 cluster_has_voters 3
     say "the host runs Linux $(host uname -r)"
 }
 
@@ -101,5 +110,7 @@ bed_begin() {
 host_end() {
     echo exit 0 >&"$to_host"
     wait "$machine" || fail 'the host did not end well'
-    machine=''
+    kill "$terminal" 2>/dev/null || true
+    exec {to_host}>&- {from_host}<&-
+    machine='' terminal=''
 }

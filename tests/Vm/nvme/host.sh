@@ -10,7 +10,7 @@ echo "$HOST_NAME" >/etc/nvme/hostnqn
 echo "${HOST_NAME##*:}" >/etc/nvme/hostid
 mkdir -p /mnt/fs
 
-# device_of SERIAL: the machine has no udev, and so no links to its devices.
+# device_of SERIAL: without udev, the machine has no links to its devices.
 device_of() {
     local disk serial
     for disk in /sys/devices/virtual/nvme-subsystem/*/nvme*n*; do
@@ -29,21 +29,44 @@ has_paths() {
         { (($1 == 0)) && [[ -z $(ls /sys/class/nvme) ]]; }
 }
 
-# Stands in for nvme-cli's udev rule and for nvmf-autoconnect.service, as docs/integrate/nvme.md sets them up.
-autoconnect_begin() {
-    # shellcheck disable=SC2016 # for the inner shell
-    busybox uevent sh -c '[ "$NVME_AEN" != 0x70f002 ] || nvme connect-all' >/dev/null 2>&1 &
-    autoconnect=$!
-    nvme connect-all
+# Each controller has the guide's keep-alive, pause and limit for reconnecting.
+has_options() {
+    local controller
+    for controller in /sys/class/nvme/*; do
+        [[ $(cat "$controller"/{kato,reconnect_delay,ctrl_loss_tmo} | xargs) == '2 1 off' ]] || return 1
+    done
 }
 
-# A connect-all that still runs would add paths again.
-has_left_all() { ! busybox pidof nvme && nvme disconnect-all && has_paths 0; }
-
-autoconnect_end() {
-    kill "$autoconnect"
-    within 60 has_left_all
+# guide_block N: that block of code in the guide's section on staying connected.
+guide_block() {
+    awk -v wanted="$1" '/^## / { inside = $0 == "## Stay connected" }
+        inside && /^ *```/ { fences++; next }
+        inside && fences == 2 * wanted - 1 { print substr($0, 4) }' "$root/docs/integrate/nvme.md"
 }
+
+# start_systemd FSTAB_LINE: with udev and nvme-cli's units, set up as the guide says, in a namespace of processes.
+start_systemd() {
+    local units=/etc/systemd/system
+    hide_host_units
+    guide_block 1 | sed 's/10\.0\.0\./10.97.83./' >/etc/nvme/discovery.conf
+    mkdir $units/{nvmf-autoconnect.service.d,nvmf-connect@.service.d,default.target.wants}
+    guide_block 2 >$units/nvmf-autoconnect.service.d/override.conf
+    # The module is loaded, and this machine may have no /sbin/modprobe.
+    printf '[Service]\nExecStartPre=\n' >$units/nvmf-autoconnect.service.d/module.conf
+    guide_block 3 >$units/nvmf-connect@.service.d/override.conf
+    ln -s /lib/systemd/system/nvmf-autoconnect.service $units/default.target.wants
+    ln -s ../systemd-udevd.service /lib/systemd/system/sysinit.target.wants
+    printf '[Unit]\nRequires=basic.target\nWants=remote-fs.target\nAllowIsolate=yes\n' >$units/default.target
+    echo "$1" >/run/fstab
+    mount --bind /run/fstab /etc/fstab
+    echo on >/proc/sys/kernel/printk_devkmsg
+    unshare --pid --fork --mount-proc --propagation private env container=vm \
+        /lib/systemd/systemd --system --show-status=no --log-target=kmsg &
+    systemd=$!
+    within 60 pgrep -x -P "$systemd" systemd
+}
+
+under_systemd() { SYSTEMD_IGNORE_CHROOT=1 nsenter --target "$(pgrep -P "$systemd")" --pid --mount --root --wd=/ "$@"; }
 
 refusals() { dmesg | grep -c 'Connect command failed' || true; }
 
