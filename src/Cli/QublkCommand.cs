@@ -115,7 +115,8 @@ internal sealed class QublkCommand
             return output.Fail(ExitCode.Usage, $"{errors} (see 'qublk {VerbOf(parse)}--help')");
         }
 
-        foreach (string warning in ArgumentParsers.WarningsOf(parse))
+        // With --json, the standard error has nothing but an error's object.
+        foreach (string warning in output.IsJson ? [] : ArgumentParsers.WarningsOf(parse))
         {
             output.Remark($"qublk: {warning}");
         }

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Completions;
 using System.CommandLine.Parsing;
+using System.Text.RegularExpressions;
 using Ublk.Common;
 
 namespace Ublk.Cli;
@@ -9,7 +10,7 @@ namespace Ublk.Cli;
 /// Makes sense of a command line that the parser refuses: it accepts the habits of other tools, and suggests
 /// a word for a typo. The habits are no aliases, which the help and the completion would list.
 /// </summary>
-internal static class TypedLine
+internal static partial class TypedLine
 {
     // In each row, any word stands for the one that a group of commands has.
     private static readonly string[][] s_synonyms =
@@ -57,9 +58,15 @@ internal static class TypedLine
         }
 
         return [.. parse.Errors.Select(error => error.SymbolResult is { Tokens: [var value] } result
-            ? Spelling.WithSuggestion(error.Message.TrimEnd('.'), value.Value, ValuesOf(result))
-            : error.Message.TrimEnd('.'))];
+            ? Spelling.WithSuggestion(TextOf(error), value.Value, ValuesOf(result)) : TextOf(error))];
     }
+
+    // The parser names the type of .NET that it has expected.
+    private static string TextOf(ParseError error) =>
+        NumberType().Replace(error.Message.TrimEnd('.'), "as a whole number");
+
+    [GeneratedRegex(@"as expected type '[^']*Int\d+\]?'", RegexOptions.None, matchTimeoutMilliseconds: 1000)]
+    private static partial Regex NumberType();
 
     private static string[] WithOwnCommand(ParseResult parse, string[] arguments)
     {
@@ -68,7 +75,7 @@ internal static class TypedLine
             return arguments;
         }
 
-        string[] meant = Array.Find(s_synonyms, row => row.Contains(typed)) ?? [];
+        string[] meant = Array.Find(s_synonyms, row => row.Contains(typed.ToLowerInvariant())) ?? [];
         int at = Array.IndexOf(arguments, typed);
         return at >= 0 && VerbsOf(parse.CommandResult.Command).FirstOrDefault(
             one => meant.Contains(one)) is { } own

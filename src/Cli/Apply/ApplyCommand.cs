@@ -40,7 +40,7 @@ internal sealed class ApplyCommand
     private async Task<int> RunAsync(AdminSession session)
     {
         VolumeFile file = await ReadAsync(session, session.Value(_file));
-        if (file.Warnings.Count > 0)
+        if (file.Warnings.Count > 0 && !session.Output.IsJson)
         {
             session.Output.Remark(file.Describe(file.Warnings));
         }

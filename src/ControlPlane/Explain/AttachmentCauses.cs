@@ -122,8 +122,7 @@ internal static class AttachmentCauses
         }
 
         string what = $"volume {s.Volume} is attached to node {s.AttachedNode}, which does not answer node " +
-            $"{s.Facts.AskedNode}{Phrase.InParentheses(s.Node(s.AttachedNode)?.Problem)}: the volume may " +
-            "or may not be served there. ";
+            $"{s.Facts.AskedNode}: the volume may or may not be served there. ";
         if (!s.CanRecover)
         {
             (string mend, Advice command) = Shortfall.BringBack(s);

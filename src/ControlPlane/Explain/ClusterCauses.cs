@@ -78,10 +78,9 @@ internal static class ClusterCauses
         : s.Replicas.Where(
             replica => replica is { IsNodeReachable: false, IsOpen: true })
             .Select(replica => Findings.Of(FindingCode.NodeUnseen, Severity.Note,
-                $"node {replica.Node} does not answer node {s.Facts.AskedNode}" +
-                $"{Phrase.InParentheses(replica.NodeView?.Problem)}, but node {s.AttachedNode} reaches " +
-                $"replica {replica.Id} of volume {s.Volume} there: the network between the first two nodes " +
-                "is at fault.",
+                $"node {replica.Node} does not answer node {s.Facts.AskedNode}, although the connection " +
+                $"of volume {s.Volume} to replica {replica.Id} there is open. Either the network between " +
+                $"those nodes is at fault, or the daemon of node {replica.Node} hangs.",
                 OperatorCommand.ListNodes));
 
     /// <summary>Whether a replica lies on a disk whose file was deleted.</summary>

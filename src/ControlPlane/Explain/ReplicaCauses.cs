@@ -70,7 +70,7 @@ internal static class ReplicaCauses
         }
 
         return Bad(FindingCode.ReplicaNodeSilent, replica,
-            $"{Of(s, replica)} is unreachable: node {replica.Node} does not answer node {s.Facts.AskedNode}" +
+            $"{Of(s, replica)} is unreachable from node {s.Facts.AskedNode}" +
             $"{Phrase.InParentheses(replica.NodeView?.Problem ?? replica.View?.Problem)}; " +
             $"{ReplicaRemedy.Meanwhile(s, replica)}. The replica resyncs when it returns. Start the daemon " +
             $"on node {replica.Node}.{ReplicaRemedy.IfNodeIsLost(s, replica)}",

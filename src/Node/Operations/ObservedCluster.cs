@@ -38,6 +38,9 @@ internal sealed class ObservedCluster
 
     // The disk that counts as failed, whatever its node has reported.
     private readonly (uint Node, string Name)? _failed;
+
+    // The nodes that a forecast does not count on. An idle writer does not notice a daemon that hangs.
+    private readonly uint[] _silent = [];
     private IReadOnlyList<NodeView>? _nodes;
 
     /// <summary>Combines the metadata and the reports.</summary>
@@ -84,6 +87,7 @@ internal sealed class ObservedCluster
         (_attachments, _statuses, _members) = (whole._attachments, whole._statuses, whole._members);
         (_replicaCounts, _attachmentCounts) = (whole._replicaCounts, whole._attachmentCounts);
         _paths = whole._paths;
+        _silent = [.. from node in whole.Nodes where !node.IsRunning() select node.Id];
     }
 
     /// <summary>The cluster's metadata.</summary>
@@ -371,7 +375,8 @@ internal sealed class ObservedCluster
         .ToLookup(note => note.Subject, note => note.Text, StringComparer.Ordinal);
 
     private bool IsGone(ReplicaRecord replica) =>
-        replica.Node == _lost || (replica.Node, replica.Disk) == _failed;
+        replica.Node == _lost || (replica.Node, replica.Disk) == _failed ||
+        Array.IndexOf(_silent, replica.Node) >= 0;
 
     private NodeRecord? MemberOf(uint node) => _members.GetValueOrDefault(node);
 

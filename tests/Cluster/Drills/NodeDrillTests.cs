@@ -48,7 +48,7 @@ public sealed class NodeDrillTests
     {
         await cluster.UntilReadyAsync();
         Outcome outcome = await cluster.AskAsync([.. DrillCluster.OnGamma("kill", 6), "--json"]);
-        Assert.Equal("fail", DrillCluster.VerdictOf(outcome.Json));
+        Assert.Equal("inconclusive", DrillCluster.VerdictOf(outcome.Json));
         Assert.Contains("the end of the fault is not confirmed", $"{outcome.Json.GetProperty("reasons")}");
         await cluster.Alpha.UntilEventAsync(EventKinds.DrillStuck);
     });

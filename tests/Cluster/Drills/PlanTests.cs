@@ -8,6 +8,26 @@ namespace Ublk.Tests.Cluster.Drills;
 [Trait("Kind", "Long")]
 public sealed class PlanTests
 {
+    // The connection to its replica stays open, so the writer of an idle volume takes that for in sync.
+    [Fact]
+    public async Task ThePlanDoesNotCountOnADaemonThatHangs()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            await cluster.Alpha.DoAsync("volume", "create", "db", "--size", "16M");
+            await cluster.Alpha.DoAsync("volume", "attach", "db", "--nbd");
+            await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
+            cluster.Gamma.Freeze();
+            Outcome? plan = null;
+            await Wait.UntilAsync(
+                async () =>
+                    (plan = await cluster.Alpha.AskAsync("drill", "plan", "--without", "beta")).Code == 10,
+                () => plan!.Text);
+            Assert.Contains("volume db stops", plan!.Output);
+        });
+    }
+
     [Theory]
     [InlineData("alpha")]
     [InlineData("beta")]
