@@ -72,12 +72,23 @@ groups:
             in place of --ublk. The replicas that answer have every acknowledged write.
           command: qublk volume attach {{ $labels.volume }} --ublk --takeover
 
+      # Longer than the cluster needs to try a failed service on another node.
+      - alert: QublkServiceDown
+        expr: |
+          job:qublk_volume_finding:max{code=~"service-failed|service-not-running|hook-failed",
+            severity!="note"}
+        for: 2m
+        annotations:
+          summary: The service or hook of volume {{ $labels.volume }} does not run ({{ $labels.code }}).
+          description: The command names the unit or the hook, and the node with its journal.
+          command: qublk volume explain {{ $labels.volume }}
+
       # Every critical finding that has no alert of its own.
       - alert: QublkVolumeStopped
         expr: |
           job:qublk_volume_finding:max{severity="critical",
             code!~"quorum-lost-.*|claiming-without-quorum|claiming-memory-lost",
-            code!~"takeover-.*|detached-too-few-replicas|scrub-not-repaired"}
+            code!~"takeover-.*|detached-too-few-replicas|scrub-not-repaired|service-failed|hook-failed"}
         for: 1m
         annotations:
           summary: I/O of volume {{ $labels.volume }} waits or fails ({{ $labels.code }}).
@@ -160,7 +171,7 @@ groups:
             code!~"quorum-just-met|one-complete-replica|served-while-copying|cannot-degrade",
             code!~"metadata-no-leader|node-disk-(nearly-full|unwritable)|node-certificate-expire[sd]",
             code!~"snapshot-overdue|snapshots-too-few|snapshots-damaged",
-            code!~"backup-overdue|backup-failed|trial-restore-failed|standby-behind"}
+            code!~"backup-overdue|backup-failed|trial-restore-failed|standby-behind|service-not-running"}
         for: 1h
         annotations:
           summary: Volume {{ $labels.volume }} is less safe than it should be ({{ $labels.code }}).

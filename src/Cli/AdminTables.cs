@@ -1,4 +1,5 @@
 using Ublk.Cli.Disk;
+using Ublk.Cli.Service;
 using Ublk.Cli.Snapshot;
 using Ublk.Cli.Standby;
 using Ublk.Cli.Volume;
@@ -81,6 +82,7 @@ internal static class AdminTables
         }
 
         ScheduleTables.Warnings(cluster.Volumes, output);
+        ServiceTables.Status(cluster.Services, output);
         StandbyTables.Status(cluster.Volumes, output);
         SnapshotTables.Backups(cluster.Volumes, cluster.Nodes, output);
         Jobs(cluster.Jobs, output);
@@ -272,6 +274,11 @@ internal static class AdminTables
             output.Row("replicas", $"the cluster keeps {wanted}");
         }
 
+        if (volume.Service is { } service)
+        {
+            output.Row("service", service);
+        }
+
         if (volume.Labels is not null)
         {
             output.Row("labels", VolumeLabelCommands.Describe(volume));
@@ -331,7 +338,12 @@ internal static class AdminTables
     public static void Explanation(Explanation explanation, Output output)
     {
         output.Say($"{explanation.Volume.Name}: {explanation.Volume.Health}");
-        foreach (Finding finding in explanation.Findings)
+        Findings(explanation.Findings, output);
+    }
+
+    public static void Findings(IEnumerable<Finding> findings, Output output)
+    {
+        foreach (Finding finding in findings)
         {
             output.Say($"{finding.Severity,-8} {finding.Text}");
             if (finding.Command is { } command)

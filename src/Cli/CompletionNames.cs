@@ -21,6 +21,9 @@ internal sealed class CompletionNames
     /// <summary>Names of volumes.</summary>
     public IReadOnlyList<string> Volumes { get; private set; } = [];
 
+    /// <summary>Names of services.</summary>
+    public IReadOnlyList<string> Services { get; private set; } = [];
+
     /// <summary>Snapshots, as VOLUME@NAME.</summary>
     public IReadOnlyList<string> Snapshots { get; private set; } = [];
 
@@ -29,7 +32,7 @@ internal sealed class CompletionNames
     /// <param name="wantsSnapshots">Whether to fetch the snapshots too, which asks every node.</param>
     public async Task AskAsync(Func<AdminClient> open, TimeProvider time, bool wantsSnapshots = false)
     {
-        Nodes = Volumes = Snapshots = [];
+        Nodes = Volumes = Services = Snapshots = [];
         try
         {
             using AdminClient cluster = open();
@@ -37,6 +40,7 @@ internal sealed class CompletionNames
             ClusterView status = await cluster.CallAsync(ClusterApi.Status, limit.Token);
             Nodes = [.. status.Nodes.Select(node => node.Name)];
             Volumes = [.. status.Volumes.Select(volume => volume.Name)];
+            Services = [.. status.Services?.Select(service => service.Name) ?? []];
             if (wantsSnapshots)
             {
                 SnapshotsView all = await cluster.CallAsync(SnapshotApi.Snapshots, limit.Token);
@@ -54,6 +58,14 @@ internal sealed class CompletionNames
     {
         var name = new Argument<string>("NAME") { Description = "Name of the volume" };
         name.CompletionSources.Add(_ => Volumes);
+        return name;
+    }
+
+    /// <summary>An argument that names a service.</summary>
+    public Argument<string> Service()
+    {
+        var name = new Argument<string>("NAME") { Description = "Name of the service" };
+        name.CompletionSources.Add(_ => Services);
         return name;
     }
 

@@ -1,4 +1,6 @@
+using Ublk.Node.Services;
 using Ublk.Node.Snapshots.Scheduling;
+using Ublk.Node.Volumes.Devices;
 using Ublk.Uring;
 
 namespace Ublk.Cli;
@@ -8,6 +10,16 @@ internal static class Program
 {
     private static async Task<int> Main(string[] arguments)
     {
+        if (arguments is [UblkStart.Verb, string device, string server])
+        {
+            return UblkStart.RunInChild(device, server);
+        }
+
+        if (arguments is [AddressHolder.Verb, string address, string lease])
+        {
+            return await AddressHolder.RunAsync(address, lease);
+        }
+
         if (Serves(arguments) && !ProcessSetup.IsIoFlusher && ProcessSetup.SetIoFlusher() >= 0)
         {
             Restart();

@@ -16,6 +16,7 @@ using Ublk.Cli.Help;
 using Ublk.Cli.Local;
 using Ublk.Cli.Node;
 using Ublk.Cli.Replica;
+using Ublk.Cli.Service;
 using Ublk.Cli.Snapshot;
 using Ublk.Cli.Standby;
 using Ublk.Cli.Support;
@@ -48,6 +49,7 @@ internal sealed class QublkCommand
             LoginCommands.Build(),
             AccessCommands.Build(),
             new VolumeCommands(_names).Build(),
+            new ServiceCommands(_names).Build(),
             new SnapshotCommands(_names).Build(),
             BackupCommands.Build(_names),
             new StandbyCommands(_names).Build(),

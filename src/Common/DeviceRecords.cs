@@ -52,11 +52,18 @@ internal sealed class DeviceRecords(string root)
         RecordsOf(deviceId).FirstOrDefault(
             record => record != OfLocal(deviceId) && IsCurrent(record, deviceId)));
 
+    /// <summary>Whether any record has this number.</summary>
+    public bool IsRecorded(int deviceId) => RecordsOf(deviceId).Any();
+
+    /// <summary>The sequence number of the disk at a path; null if there is none.</summary>
+    public static string? SequenceOf(string device) =>
+        TextOf($"/sys/block/{Path.GetFileName(device)}/diskseq");
+
     private static string BindingOf(string record) => $"{record}.diskseq";
 
     private static long VersionOf(string record) => File.GetLastWriteTimeUtc(record).Ticks;
 
-    private static string? SequenceOf(int deviceId) => TextOf($"/sys/block/ublkb{deviceId}/diskseq");
+    private static string? SequenceOf(int deviceId) => SequenceOf($"ublkb{deviceId}");
 
     // After a downgrade, the older release replaces the record and leaves its binding behind.
     private static string? BoundSequenceOf(string record) =>

@@ -12,6 +12,9 @@ internal sealed partial record MountInfo(
     string Id, string Device, string Root, string Target, string[] Options, string Type,
     string[] FilesystemOptions)
 {
+    /// <summary>What is mounted, such as the path of a device.</summary>
+    public string Source { get; private init; } = "";
+
     // File.ReadLines would also split at a carriage return, which the kernel does not escape.
     public static IEnumerable<MountInfo> All() => File.ReadAllText("/proc/self/mountinfo")
         .Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(Parse);
@@ -21,7 +24,10 @@ internal sealed partial record MountInfo(
         string[] words = line.Split(' ');
         return new MountInfo(
             words[0], words[2], Unescaped(words[3]), Unescaped(words[4]), words[5].Split(','),
-            words[Array.IndexOf(words, "-", 6) + 1], words[^1].Split(','));
+            words[Array.IndexOf(words, "-", 6) + 1], words[^1].Split(','))
+        {
+            Source = Unescaped(words[^2]),
+        };
     }
 
     private static string Unescaped(string text) =>

@@ -5,6 +5,7 @@ using Ublk.Node.Damage;
 using Ublk.Node.Hosting;
 using Ublk.Node.Operations;
 using Ublk.Node.Replicas;
+using Ublk.Node.Services;
 using Ublk.Node.Snapshots;
 using Ublk.Node.Snapshots.Scheduling;
 using Ublk.Node.Standbys;
@@ -17,6 +18,7 @@ internal sealed class ClusterServices
 {
     private readonly IClusterHost _host;
     private readonly SnapshotService _snapshots;
+    private readonly ServiceLoop _services;
     private readonly CancellationToken _ending;
 
     public ClusterServices(IClusterHost host, AdminRoutes routes, CancellationToken ending)
@@ -40,6 +42,8 @@ internal sealed class ClusterServices
         new SourceService(cluster, _snapshots).Map(routes);
         new RestoreWriter(cluster, time, ending).Map(rpcs);
         new PullWriter(cluster, time, ending).Map(rpcs);
+        _services = new ServiceLoop(cluster);
+        _services.Map(rpcs);
         rpcs.Map(PeerRemovalRequest.Rpc, new ReplicaRemover(cluster).RemoveAsync);
     }
 
@@ -55,6 +59,9 @@ internal sealed class ClusterServices
         _ => CatchUpPlan.Next(goal),
     };
 
+    /// <inheritdoc cref="ServiceLoop.LeaveAsync"/>
+    public Task LeaveAsync() => _services.LeaveAsync(_ending);
+
     /// <summary>Runs all loops from the node's start. The heartbeats end last.</summary>
     public async Task RunAsync()
     {
@@ -66,6 +73,7 @@ internal sealed class ClusterServices
             WatchAsync("list of jobs", Operations.Jobs.FollowAsync(_ending)),
             WatchAsync("planner", new PlannerLoop(Operations, PlanStep, time).RunAsync(_ending)),
             WatchAsync("removal of orphans", Operations.Orphans.RunAsync(_host.Settings.OrphanLife, _ending)),
+            WatchAsync("service loop", _services.RunAsync(_ending)),
             WatchAsync("damage watch", new DamageWatch(Operations.Cluster, time).RunAsync(_ending)),
             WatchAsync("standby loop", new StandbyLoop(Operations, _snapshots, time).RunAsync(_ending)),
             WatchAsync("scheduler", ScheduleLoop.RunSnapshotsAsync(Operations.Cluster, _snapshots, _ending)));

@@ -18,7 +18,7 @@ namespace Ublk.Node;
 /// <summary>The parts of a running daemon, with the order in which they start and stop.</summary>
 internal sealed class DaemonParts(
     NodeLifecycle host, AuditLog audit, AdminServer admin, RemoteServer? remote, NodeMonitoring monitoring,
-    Task upkeep, CancellationTokenSource ending) : IDisposable
+    ClusterServices cluster, Task upkeep, CancellationTokenSource ending) : IDisposable
 {
     public NodeLifecycle Host => host;
 
@@ -66,12 +66,13 @@ internal sealed class DaemonParts(
                 "backup scheduler", ScheduleLoop.RunBackupsAsync(host, time, ending.Token), ending.Token),
             context.WatchAsync("load history", load.RunAsync(ending.Token), ending.Token));
         Background.Start("resumption of a drill", drills.ResumeAsync(host.Started), ending.Token);
-        return new DaemonParts(host, audit, admin, remote, monitoring, upkeep, ending);
+        return new DaemonParts(host, audit, admin, remote, monitoring, cluster, upkeep, ending);
     }
 
     /// <summary>Finishes the requests in flight, and stops all parts.</summary>
     public async Task StopAsync()
     {
+        await cluster.LeaveAsync();
         await ending.CancelAsync();
         await upkeep.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await host.StopAsync();

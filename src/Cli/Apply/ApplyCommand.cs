@@ -29,7 +29,8 @@ internal sealed class ApplyCommand
         Description = "Also move volumes with automatic failover to the node that the file names",
     };
 
-    public Command Build() => new Verb("apply", "Create and change volumes as a file describes them",
+    public Command Build() =>
+        new Verb("apply", "Create and change volumes and services as a file describes them",
         "The command first shows what differs. Volumes and settings that the file does not name stay as " +
         "they are.",
         examples: ["apply volumes.yaml --dry-run", "apply volumes.yaml --yes"])
@@ -133,9 +134,10 @@ internal sealed class ApplyCommand
         {
             output.Say(step.Kind switch
             {
-                StepKind.Create or StepKind.CreateStandby or StepKind.AddReplica or StepKind.Attach =>
-                    $"+ {step}",
-                StepKind.Delete or StepKind.RemoveReplica or StepKind.Detach => $"- {step}",
+                StepKind.Create or StepKind.CreateStandby or StepKind.AddReplica or StepKind.Attach
+                    or StepKind.CreateService => $"+ {step}",
+                StepKind.Delete or StepKind.RemoveReplica or StepKind.Detach or StepKind.DeleteService =>
+                    $"- {step}",
                 _ => $"~ {step}",
             });
         }
@@ -206,6 +208,9 @@ internal sealed record ApplyReport(
     bool Differs, IReadOnlyList<StepReport> Steps, IReadOnlyList<string> Notes);
 
 /// <summary>A step as JSON.</summary>
+/// <param name="Volume">
+/// The name of the volume or, for an action that ends in -service, of the service.
+/// </param>
 internal sealed record StepReport(string Volume, string Action, string Text);
 
 [JsonSourceGenerationOptions(WriteIndented = true, PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]

@@ -24,15 +24,18 @@ internal enum StepKind
     RemoveReplica,
     SetQuorum,
     Resize,
+    DeleteService,
     Detach,
     Move,
     /// <summary>Detaches, and attaches with other frontends.</summary>
     Reattach,
     Attach,
+    SetService,
+    CreateService,
     Delete,
 }
 
-/// <summary>One change of one volume.</summary>
+/// <summary>One change of one volume or service.</summary>
 /// <param name="Found">The volume as it is; null if it does not exist yet.</param>
 /// <param name="Text">What it does, in words.</param>
 internal sealed record ApplyStep(StepKind Kind, VolumeSpec Wanted, VolumeView? Found, string Text)
@@ -68,7 +71,7 @@ internal sealed record ApplyStep(StepKind Kind, VolumeSpec Wanted, VolumeView? F
         return step with { Text = Text, Replica = step.Replica with { Node = Replica.Node } };
     }
 
-    public override string ToString() => $"{Wanted.Name}: {Text}";
+    public override string ToString() => $"{(Wanted.Service is null ? "" : "service ")}{Wanted.Name}: {Text}";
 }
 
 /// <summary>What it takes to bring volumes to a described state.</summary>

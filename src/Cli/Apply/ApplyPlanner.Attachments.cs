@@ -18,6 +18,12 @@ internal sealed partial class ApplyPlanner
 
     private void PlanAttachment(bool mayMove)
     {
+        if (_found?.Service is { } service && (_wanted.IsDetached || _wanted.Attachment is not null))
+        {
+            _notes.Add($"{_wanted.Name} follows service {service}, so its attachment was not compared");
+            return;
+        }
+
         AttachmentView? now = UsersAttachment;
         if (_wanted.IsDetached && now is not null)
         {

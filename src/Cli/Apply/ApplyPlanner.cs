@@ -21,20 +21,30 @@ internal sealed partial class ApplyPlanner
     private ApplyPlanner(VolumeSpec wanted, ClusterView cluster, PlannedCapacity room)
     {
         (_wanted, _cluster, _room) = (wanted, cluster, room);
-        _found = cluster.Volumes.FirstOrDefault(volume => volume.Name == wanted.Name);
+        _found =
+            cluster.Volumes.FirstOrDefault(volume => volume.Name == wanted.Name && wanted.Service is null);
     }
 
     /// <summary>The plan for some volumes. The cluster's other volumes have no steps.</summary>
     /// <param name="mayMove">Whether volumes with automatic failover are moved to the described node.</param>
     public static ApplyPlan Plan(IEnumerable<VolumeSpec> volumes, ClusterView cluster, bool mayMove)
     {
+        VolumeSpec[] file = [.. volumes];
+        cluster = AfterDeletions(cluster, [.. file.Where(one => one.Service is not null)]);
         var room = new PlannedCapacity(cluster);
-        ApplyPlanner[] planners = [.. volumes.Select(volume => new ApplyPlanner(volume, cluster, room))];
+        ApplyPlanner[] planners = [.. file.Select(volume => new ApplyPlanner(volume, cluster, room))];
 
         // New volumes take their room first, as they do when the steps are done.
         foreach (ApplyPlanner planner in planners.OrderBy(one => one._found is not null))
         {
-            planner.PlanVolume(mayMove);
+            if (planner._wanted.Service is { } service)
+            {
+                planner.PlanService(service, file);
+            }
+            else
+            {
+                planner.PlanVolume(mayMove);
+            }
         }
 
         return new ApplyPlan(
@@ -85,6 +95,8 @@ internal sealed partial class ApplyPlanner
 
         Refuse(Key.State, _found.IsProtected == true
             ? $"it is protected from deletion; to lift that: qublk volume unprotect {_found.Name}" : null);
+        Refuse(Key.State, _found.Service is { } service
+            ? $"it belongs to service {service}; describe that as '{Key.State}: {Key.Absent}' too" : null);
         if (_found.Standby is { } standby)
         {
             PlanDeletion(standby);
@@ -239,7 +251,8 @@ internal sealed partial class ApplyPlanner
     {
         if (problem is not null)
         {
-            _problems.Add(new FileProblem(_wanted.LineOf(key), $"volume {_wanted.Name}: {problem}"));
+            string kind = _wanted.Service is null ? "volume" : "service";
+            _problems.Add(new FileProblem(_wanted.LineOf(key), $"{kind} {_wanted.Name}: {problem}"));
         }
     }
 }

@@ -1,3 +1,4 @@
+using Ublk.Cli.Service;
 using Ublk.Cli.Standby;
 using Ublk.Cli.Volume;
 using Ublk.Common;
@@ -89,7 +90,8 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
     /// <summary>With --wait, waits until the replicas of all described volumes are in sync.</summary>
     public async Task SettleAsync()
     {
-        foreach (VolumeSpec volume in file.Volumes.Where(volume => wait.IsFull && !volume.IsAbsent))
+        foreach (VolumeSpec volume in file.Volumes.Where(
+            volume => wait.IsFull && volume is { IsAbsent: false, Service: null }))
         {
             _ = await session.SettleAsync(
                 wait, await session.Cluster.CallAsync(VolumeApi.Volume.For(volume.Name), session.Ended));
@@ -184,9 +186,17 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
             StepKind.Delete => cluster.CallAsync(
                 (step.Found!.Standby is null ? VolumeApi.DeleteVolume : StandbyApi.DeleteStandby).For(name),
                 ended),
+            StepKind.CreateService =>
+                RunAsync(cluster.CallAsync(ServiceApi.CreateService, wanted.Service!, ended)),
+            StepKind.SetService =>
+                RunAsync(cluster.CallAsync(ServiceApi.SetService.For(name), wanted.Service!, ended)),
+            StepKind.DeleteService => cluster.CallAsync(ServiceApi.DeleteService.For(name), ended),
             _ => throw new InvalidOperationException($"{step.Kind} is no request"),
         };
     }
+
+    private async Task RunAsync(Task<ServiceView> changed) =>
+        await ServiceCommands.SettleAsync(session, wait, await changed);
 
     private async Task FinishAsync(Func<Task<JobView>> begin)
     {

@@ -96,6 +96,15 @@ internal sealed class FileFields
         return problem is null ? [.. names.OfType<string>()] : null;
     }
 
+    /// <summary>A list of texts, or a single one.</summary>
+    public string[] Texts(string key)
+    {
+        IReadOnlyList<FileValue?> items = (this[key] as FileValue.Sequence)?.Items ?? [this[key]!];
+        Refuse(key, items.All(item => item is null or FileValue.Scalar { Text: not null }) ? null
+            : "write a list of values, such as [one, two]");
+        return [.. items.Select(item => (item as FileValue.Scalar)?.Text?.Trim()).OfType<string>()];
+    }
+
     public int? Number(string key, int most) => Parsed<int>(
         key, $"a whole number from 1 to {most}",
         text =>

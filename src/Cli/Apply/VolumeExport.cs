@@ -14,26 +14,42 @@ internal static class VolumeExport
     /// <summary>The file's text.</summary>
     /// <param name="volumes">The volumes; half made ones and that of a drill are left out.</param>
     /// <param name="isJson">Whether to write JSON instead of YAML.</param>
-    public static string Of(IEnumerable<VolumeView> volumes, bool isJson)
+    /// <param name="services">Those whose volumes are all described are described too.</param>
+    public static string Of(
+        IReadOnlyList<VolumeView> volumes, bool isJson, params IReadOnlyList<ServiceView> services)
     {
         JsonObject[] all =
         [
             .. volumes.Where(one => one is { Standing: VolumeStanding.Ready, Name: not DrillVolume.Name })
                 .Where(one => (one.Standby?.Volumes[0] ?? one.Name) == one.Name).Select(Of),
         ];
+        JsonObject[] whole =
+        [
+            .. services.Where(one => one.Volumes.Count == volumes.Count(volume => volume.Service == one.Name))
+                .Select(ServiceFields.Of),
+        ];
+        var lists = new JsonObject { [Key.Volumes] = new JsonArray([.. all]) };
+        if (whole.Length > 0)
+        {
+            lists[Key.Services] = new JsonArray([.. whole]);
+        }
+
         if (isJson)
         {
-            return new JsonObject { [Key.Volumes] = new JsonArray([.. all]) }
-                .ToJsonString(AdminJson.Shown.Options);
+            return lists.ToJsonString(AdminJson.Shown.Options);
         }
 
-        var text = new StringBuilder(all.Length == 0 ? $"{Key.Volumes}: []" : $"{Key.Volumes}:");
-        foreach (JsonObject volume in all)
+        var text = new StringBuilder();
+        foreach ((string key, JsonNode? list) in lists)
         {
-            WriteYaml(text, volume, "  - ");
+            _ = text.Append('\n').Append(key).Append(all.Length == 0 ? ": []" : ":");
+            foreach (JsonNode? entry in list!.AsArray())
+            {
+                WriteYaml(text, entry!.AsObject(), "  - ");
+            }
         }
 
-        return text.ToString();
+        return text.ToString().TrimStart();
     }
 
     /// <summary>A size exactly, in the largest unit that divides it.</summary>
@@ -76,7 +92,7 @@ internal static class VolumeExport
                 labels.Select(label => KeyValuePair.Create(label.Key, (JsonNode?)label.Value)));
         }
 
-        if (volume.Attachment is { } now && !now.IsOfJob(isChanging: false))
+        if (volume is { Attachment: { } now, Service: null } && !now.IsOfJob(isChanging: false))
         {
             AttachRequest request = Frontends.RequestOf(volume.Name, now);
             var attachment = new JsonObject { [Key.Node] = request.Node };

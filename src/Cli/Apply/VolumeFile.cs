@@ -7,7 +7,13 @@ using Key = Ublk.Cli.Apply.VolumeKeys;
 
 namespace Ublk.Cli.Apply;
 
-/// <summary>A file that describes volumes (docs/reference/volume-file.md).</summary>
+internal enum EntryState
+{
+    Present,
+    Absent,
+}
+
+/// <summary>A file that describes volumes and services (docs/reference/volume-file.md).</summary>
 /// <param name="Name">Its name, for messages.</param>
 internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes)
 {
@@ -27,12 +33,6 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
         Key.Node, Key.Ublk, Key.Nbd, Key.VhostUser, Key.Nvme, Key.NvmeSecret, Key.ReadOnly,
         Key.TlsCert, Key.TlsKey, Key.TlsCa,
     ];
-
-    private enum VolumeState
-    {
-        Present,
-        Absent,
-    }
 
     public IReadOnlyList<FileProblem> Warnings { get; private init; } = [];
 
@@ -69,8 +69,15 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
 
     private static List<VolumeSpec> VolumesOf(FileValue whole, List<FileProblem> problems)
     {
-        FileValue? list = whole is FileValue.Mapping top
-            ? new FileFields(top, [Key.Volumes], problems)[Key.Volumes] : null;
+        FileFields? top =
+            whole is FileValue.Mapping keys ? new(keys, [Key.Volumes, Key.Services], problems) : null;
+        List<VolumeSpec> services = top is null ? [] : ServiceFields.Read(top, problems);
+        FileValue? list = top?[Key.Volumes];
+        if (list is null && services.Count > 0)
+        {
+            return services;
+        }
+
         if (list is not FileValue.Sequence sequence)
         {
             problems.Add(new FileProblem((list ?? whole).Line,
@@ -95,7 +102,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
             }
         }
 
-        return [.. volumes.Values];
+        return [.. volumes.Values, .. services];
     }
 
     private static VolumeSpec? VolumeOf(FileFields fields, List<FileProblem> problems)
@@ -104,7 +111,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
         var volume = new VolumeSpec
         {
             Name = fields.Name(Key.Name) ?? "",
-            IsAbsent = fields.Word<VolumeState>(Key.State) == VolumeState.Absent,
+            IsAbsent = fields.Word<EntryState>(Key.State) == EntryState.Absent,
             SizeBytes = fields.Size(Key.Size),
             Replicas = fields.Number(Key.Replicas, QuorumRule.MaxReplicas),
             Nodes = fields.Names(Key.Nodes),

@@ -10,6 +10,10 @@ namespace Ublk.Cli.Apply;
 internal static class VolumeKeys
 {
     public const string Volumes = "volumes";
+    public const string Services = "services";
+    public const string Units = "units";
+    public const string Address = "address";
+    public const string Check = "check";
     public const string Name = "name";
     public const string State = "state";
     public const string Size = "size";
@@ -86,6 +90,9 @@ internal sealed record VolumeSpec
 
     /// <summary>The standby that it is the first volume of; its access is a name or a path.</summary>
     public StandbyRequest? Standby { get; init; }
+
+    /// <summary>If it is not null, the entry describes this service instead of a volume.</summary>
+    public ServiceRequest? Service { get; init; }
 
     /// <summary>The line of each key in its file.</summary>
     public IReadOnlyDictionary<string, int> Lines { get; init; } =

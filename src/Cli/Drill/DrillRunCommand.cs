@@ -28,8 +28,10 @@ internal sealed class DrillRunCommand(CompletionNames names)
     private readonly Option<string?> _volume =
         Text("--volume", "NAME", "Drill on this volume too (level 2), or on this standby in the scenario " +
             "'site'");
+    private readonly Option<string?> _service =
+        Text("--service", "NAME", "Hit this service's host, and measure the outage at its address");
     private readonly Option<string?> _confirm =
-        Text("--confirm", "NAME", "Confirm the drill by repeating the name of the volume or node");
+        Text("--confirm", "NAME", "Confirm the drill by repeating the name of the volume, service or node");
     private readonly Option<string?> _reason = Text("--reason", "TEXT", "Why the drill runs, for the report");
     private readonly Option<string?> _abortIf = Text("--abort-if", "COMMAND",
         "Your health check, run here every 2 s; the drill is aborted if it fails or takes 5 s");
@@ -74,13 +76,14 @@ internal sealed class DrillRunCommand(CompletionNames names)
     public Command Build()
     {
         _volume.CompletionSources.Add(_ => names.Volumes);
+        _service.CompletionSources.Add(_ => names.Services);
         return new Verb("run", "Run a drill and show its verdict",
             "The exit code is 0 for PASS, 10 for FAIL, 11 for INCONCLUSIVE, and 6 if the drill is refused.",
             examples: ["drill run fence", "drill run kill --node gamma --dry-run"],
             groups: s_runGroups)
         {
-            _scenario, _volume, _node, _for, _dryRun, _confirm, _accept, _reason, _abortIf, _probe, _check,
-            _reset, _steady, _rate, _maxStall, _maxRecovery, _maxResync,
+            _scenario, _volume, _service, _node, _for, _dryRun, _confirm, _accept, _reason, _abortIf, _probe,
+            _check, _reset, _steady, _rate, _maxStall, _maxRecovery, _maxResync,
         }.Runs(RunAsync);
     }
 
@@ -102,7 +105,7 @@ internal sealed class DrillRunCommand(CompletionNames names)
             Scenario = session.Value(_scenario), Volume = session.Value(_volume), Node = session.Value(_node),
             Confirm = session.Value(_confirm), Reason = session.Value(_reason), Rate = session.Value(_rate),
             AcceptIoErrors = [.. (session.Value(_accept) ?? []).SelectMany(list => list.Split(','))],
-            Check = session.Value(_check),
+            Check = session.Value(_check), Service = session.Value(_service),
             Seconds = Seconds(_for, session.Value(_check) is null ? s_usual.Seconds : UsualCheckSeconds),
             SteadySeconds = Seconds(_steady, s_usual.SteadySeconds),
             MaxStallSeconds = Seconds(_maxStall, s_usual.MaxStallSeconds),
@@ -116,11 +119,22 @@ internal sealed class DrillRunCommand(CompletionNames names)
     private async Task<int> RunAsync(AdminSession session)
     {
         DrillRequest request = RequestOf(session);
+        if (request is { Service: { } service, Node: null })
+        {
+            ServiceView now = await session.Cluster.CallAsync(ServiceApi.Service.For(service), session.Ended);
+            request = request with
+            {
+                Node = now.Node ?? throw CommandException.Unchanged(
+                    $"service {service} is stopped", $"start it: qublk service start {service}"),
+            };
+        }
+
         if (request is { Confirm: null, IsDryRun: false } && CanAsk(session) &&
             DrillRules.ConsentFor(request) is { } name)
         {
             DrillView plan = await StartAsync(session, request with { IsDryRun = true });
-            session.AskForName(plan.Level == 3 ? "node" : "volume", name);
+            string named = request.Service is null ? "volume" : "service";
+            session.AskForName(plan.Level == 3 ? "node" : named, name);
             request = request with { Confirm = name };
         }
 

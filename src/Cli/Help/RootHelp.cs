@@ -17,7 +17,7 @@ internal static class RootHelp
         ],
         groups:
         [
-            new("Everyday", ["status", "volume", "apply", "job"]),
+            new("Everyday", ["status", "volume", "service", "apply", "job"]),
             new("Data protection", ["snapshot", "backup", "standby", "drill"]),
             new("Cluster", ["node", "disk", "token", "cluster", "upgrade", "access", "login"]),
             new("Diagnostic", ["doctor", "top", "events", "log", "bench", "support"]),

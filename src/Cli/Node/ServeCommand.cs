@@ -23,6 +23,7 @@ internal static class ServeCommand
             "--listen", "--address", "--data-address", "--peers", "--nvme", "--remote", "--certificates",
         ]),
         new("Failure handling", ["--silence", "--rebuild", "--orphans", "--drills"]),
+        new("Service", ["--service-units", "--service-mounts", "--unit-directory", "--hook"]),
         new("Monitoring",
         [
             "--log", "--web", "--notify", "--notify-severity", "--telemetry", "--status-timeout",
@@ -72,6 +73,11 @@ internal static class ServeCommand
         Setting("log", "Log format: text, journal or json"),
         Setting("hook", "Program to run when a volume becomes usable on this node, and when it stops being " +
             "usable (default: none)"),
+        Setting(
+            "service-units", "The systemd units that services may start here, with commas (default: none)"),
+        Setting("service-mounts", "The places at which services may mount their volumes here, with commas " +
+            "(default: none)"),
+        Setting("unit-directory", "Where the units of services are written (default: /run/systemd/system)"),
         Setting("silence", "How long a node may be silent before its volumes with automatic failover are " +
             "attached elsewhere (default: 1.8s, a little less than a lease)"),
         Setting("status-timeout", "How long status, lists and metrics wait for another node: 0.1s to 2s " +

@@ -180,7 +180,9 @@ internal sealed class VolumeCommands(CompletionNames names)
                         ? (_, output) => output.Say("no volume has these labels") : AdminTables.Volumes);
             }
 
-            session.Output.Text(VolumeExport.Of(volumes, session.Output.IsJson));
+            IReadOnlyList<ServiceView> services = volumes.All(volume => volume.Service is null) ? []
+                : await session.Cluster.CallAsync(ServiceApi.Services, session.Ended);
+            session.Output.Text(VolumeExport.Of(volumes, session.Output.IsJson, services));
             foreach (VolumeView volume in volumes.Where(one => one.Attachment?.HasTls() == true))
             {
                 session.Output.Remark(

@@ -30,7 +30,7 @@ internal sealed class WordConverter<T>()
         typeof(WordConverter<SnapshotState>), typeof(WordConverter<Period>),
         typeof(WordConverter<SnapshotConsistency>), typeof(WordConverter<DegradePolicy>),
         typeof(WordConverter<LocalPolicy>), typeof(WordConverter<DiskState>),
-        typeof(WordConverter<NvmePathState>),
+        typeof(WordConverter<NvmePathState>), typeof(WordConverter<ServiceState>),
     ])]
 [JsonSerializable(typeof(NodeRequest))]
 [JsonSerializable(typeof(TokenRequest))]
@@ -109,6 +109,11 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(IReadOnlyList<ReadingView>))]
 [JsonSerializable(typeof(BlocksRequest))]
 [JsonSerializable(typeof(DigestsRequest))]
+[JsonSerializable(typeof(ServiceDefinition))]
+[JsonSerializable(typeof(ServiceRequest))]
+[JsonSerializable(typeof(ServiceMove))]
+[JsonSerializable(typeof(ServiceExplanation))]
+[JsonSerializable(typeof(IReadOnlyList<ServiceView>))]
 [JsonSerializable(typeof(Nothing))]
 [JsonSerializable(typeof(IReadOnlyList<LoginView>))]
 [JsonSerializable(typeof(IReadOnlyList<ReplicaMoveView>))]

@@ -192,6 +192,9 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>Null while the volume is detached.</summary>
     public AttachmentView? Attachment { get; init; }
 
+    /// <summary>The service that it belongs to; absent for none.</summary>
+    public string? Service { get; init; }
+
     /// <summary>Its last release from a silent node, until that node has its device again.</summary>
     public ReleaseView? Released { get; init; }
 

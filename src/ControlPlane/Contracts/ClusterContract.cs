@@ -37,6 +37,9 @@ internal sealed record ClusterView
     /// <summary>Its volumes.</summary>
     public required IReadOnlyList<VolumeView> Volumes { get; init; }
 
+    /// <summary>Its services; absent for none.</summary>
+    public IReadOnlyList<ServiceView>? Services { get; init; }
+
     /// <summary>The accesses that expire soon; absent for none.</summary>
     public IReadOnlyList<ExpiringAccess>? ExpiringAccesses { get; init; }
 

@@ -9,10 +9,13 @@ internal sealed record DrillRequest
     /// <summary>The volume to drill on (level 2); null for the drill volume alone.</summary>
     public string? Volume { get; init; }
 
+    /// <summary>The service whose host the fault hits, and whose address is watched; null for none.</summary>
+    public string? Service { get; init; }
+
     /// <summary>The node that the fault hits; null lets the drill choose, below level 3.</summary>
     public string? Node { get; init; }
 
-    /// <summary>The name of that volume (level 2) or node (level 3) again, as consent.</summary>
+    /// <summary>The name of that volume or service (level 2) or node (level 3) again, as consent.</summary>
     public string? Confirm { get; init; }
 
     /// <summary>Volumes whose users may get I/O errors.</summary>

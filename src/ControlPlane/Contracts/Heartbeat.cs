@@ -44,6 +44,9 @@ internal sealed record Heartbeat
     /// <summary>Those of <see cref="Heard"/> that do not answer its calls; null for none.</summary>
     public IReadOnlyList<uint>? Unanswered { get; init; }
 
+    /// <summary>Its news of each service; null for none.</summary>
+    public IReadOnlyList<ServiceStatus>? Services { get; init; }
+
     /// <summary>The volumes attached to it.</summary>
     public required IReadOnlyList<HeldVolume> Volumes { get; init; }
 
@@ -90,6 +93,6 @@ internal readonly record struct HeardNode(uint Node, long AgeMs);
 /// <param name="InSync">Places of the replicas that are in sync.</param>
 internal sealed record HeldVolume(string Volume, bool IsServed, IReadOnlyList<int> InSync)
 {
-    /// <summary>True if the node has never served it, and gets nowhere with it; else null.</summary>
+    /// <summary>True if the node gets nowhere with serving it, or with its start hook; else null.</summary>
     public bool? IsStuck { get; init; }
 }

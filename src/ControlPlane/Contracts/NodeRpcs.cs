@@ -7,6 +7,9 @@ internal static class NodeRpcs
 {
     // For calls that wait for a disk or a lease.
     private static readonly TimeSpan s_long = TimeSpan.FromSeconds(90);
+
+    // Outlasts a stop hook.
+    private static readonly TimeSpan s_hook = TimeSpan.FromSeconds(110);
     private static readonly PeerJson s_json = PeerJson.Default;
 
     /// <summary>Tells everything if there is no scope. An older release always does.</summary>
@@ -26,7 +29,7 @@ internal static class NodeRpcs
 
     /// <summary>Does nothing if the volume is not attached to that node.</summary>
     public static Rpc<PeerDetachRequest, Nothing> Detach { get; } =
-        new("v1/volumes/detach", s_json.PeerDetachRequest, s_json.Nothing) { Limit = s_long };
+        new("v1/volumes/detach", s_json.PeerDetachRequest, s_json.Nothing) { Limit = s_hook };
 
     /// <summary>Answers when the scrub has begun.</summary>
     public static Rpc<PeerScrubRequest, Nothing> Scrub { get; } =
@@ -44,6 +47,12 @@ internal static class NodeRpcs
 
     /// <summary>Does nothing. Unknown to releases before 0.5.</summary>
     public static Rpc<Nothing, Nothing> Ping { get; } = new("v1/node/ping", s_json.Nothing, s_json.Nothing);
+
+    public static Rpc<PeerServiceRequest, ServiceFitness> CheckService { get; } =
+        new("v1/services/check", s_json.PeerServiceRequest, s_json.ServiceFitness) { Limit = s_long / 6 };
+
+    public static Rpc<PeerFilesystemRequest, Nothing> PrepareFilesystem { get; } =
+        new("v1/services/filesystem", s_json.PeerFilesystemRequest, s_json.Nothing) { Limit = s_long * 4 };
 
     /// <summary>For the metadata leader. Unknown to releases before 0.5.</summary>
     public static Rpc<AuthorityChange, Nothing> ChangeAuthority { get; } =

@@ -26,6 +26,9 @@ internal sealed record PathParameter(string Name, Func<string?, string> Check)
     public static PathParameter ScheduleName { get; } =
         new("schedule", name => RequestRules.Name("schedule", name));
 
+    public static PathParameter ServiceName { get; } =
+        new("service", name => RequestRules.Name("service", name));
+
     public static PathParameter ReadingId { get; } = new("reading", SnapshotRules.Reading);
 
     public static PathParameter FillId { get; } = new("fill", SnapshotRules.Fill);

@@ -184,6 +184,9 @@ internal sealed record AttachmentReport
     /// <summary>Why it is not served; null when it is.</summary>
     public string? Problem { get; init; }
 
+    /// <summary>Why the last start hook has failed; null if it has not.</summary>
+    public string? HookProblem { get; init; }
+
     public string? Device { get; init; }
 
     /// <inheritdoc cref="AttachmentView.DeviceSizeBytes"/>
@@ -297,6 +300,9 @@ internal sealed record NodeReport
 
     /// <summary>Null from an older release.</summary>
     public IReadOnlyList<AttachmentHold>? Holds { get; init; }
+
+    /// <summary>Its news of each service; null for none.</summary>
+    public IReadOnlyList<ServiceStatus>? Services { get; init; }
 
     /// <summary>The IDs of the volumes of which it has a cut; null from an older release.</summary>
     public IReadOnlyList<string>? Cuts { get; init; }
@@ -412,6 +418,9 @@ internal sealed record LeaderHint(string? Leader);
 [JsonSerializable(typeof(NodeContact[]))]
 [JsonSerializable(typeof(Revision))]
 [JsonSerializable(typeof(LeaderHint))]
+[JsonSerializable(typeof(PeerServiceRequest))]
+[JsonSerializable(typeof(ServiceFitness))]
+[JsonSerializable(typeof(PeerFilesystemRequest))]
 [JsonSerializable(typeof(Heartbeat))]
 [JsonSerializable(typeof(Nothing))]
 [JsonSerializable(typeof(AuthorityChange))]

@@ -38,6 +38,9 @@ internal sealed record NodeLossView(string Node, bool KeepsMetadata, IReadOnlyLi
 /// <param name="Text">The outcome and its reason, human-readable.</param>
 internal sealed record VolumeFateView(string Volume, WhatIfOutcome Outcome, string Text)
 {
+    /// <summary>The service that shares its fate; absent for none.</summary>
+    public string? Service { get; init; }
+
     /// <summary>The node that would take it over; null if none would.</summary>
     public string? NextNode { get; init; }
 

@@ -1,6 +1,5 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.ControlPlane.Metadata.Nvme;
 
 namespace Ublk.ControlPlane.Control;
 
@@ -14,6 +13,8 @@ namespace Ublk.ControlPlane.Control;
 /// </summary>
 internal sealed class ClusterController(uint self, ControlOptions options)
 {
+    private const string ServicePrefix = "service ";
+
     private readonly NodeWatch _watch = new(self, options);
     private readonly LinkWatch _links = new(options);
     private readonly Dictionary<(string Volume, Type Kind), Work> _work = [];
@@ -139,7 +140,48 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         }
 
         bool areJoined = actions.Count > options.SingleFailovers && MayJoinFailovers(moment.State);
-        return new(actions, notes) { ActionsPerCommand = areJoined ? FailOverVolumes.MaxParts : 1 };
+        return new(actions, notes)
+        {
+            ActionsPerCommand = areJoined ? FailOverVolumes.MaxParts : 1,
+            ServiceActions = moment.State.Services.Count == 0 ? [] : DecideServices(moment, notes),
+        };
+    }
+
+    private List<ServiceAction> DecideServices(ControlMoment moment, List<ControlNote> notes)
+    {
+        List<ServiceAction> actions = [];
+        foreach (ServiceRecord service in moment.State.Services.Where(
+            one => moment.Only?.Any(volume => volume.Name == one.FirstVolume) != false))
+        {
+            // Without a short cut, because each volume's time runs from when it is first asked about.
+            VolumeRecord[] volumes = service.VolumesIn(moment.State);
+            bool isStuck = volumes.Count(one => Stuck.HasFailed(one, moment.NowMs)) > 0;
+            if (!IsFree<ServiceAction>(volumes[0], moment.NowMs))
+            {
+                continue;
+            }
+
+            (ControlNote? note, ClusterCommand? command) = new ServicePlacement(
+                _watch, Hosts, moment with { BrokenLinks = moment.BrokenLinks ?? BrokenLinks }, service)
+                .Decide(isStuck);
+            if (note is null)
+            {
+                _ = _told.Remove(ServicePrefix + service.Name);
+                continue;
+            }
+
+            Tell(ServicePrefix + service.Name, note, notes);
+            if (command is not null)
+            {
+                _work[(note.Subject, typeof(ServiceAction))] = new Work(IsRunning: true, 0);
+                actions.Add(new ServiceAction(note.Subject, note.Text, command)
+                {
+                    HeardMs = _watch.HeardMs(volumes[0].Attachment!.Node),
+                });
+            }
+        }
+
+        return actions;
     }
 
     // The last heartbeats decide, because asking for the levels would wait for the silent node. One that was
@@ -150,6 +192,12 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
     private ControlAction? NextAction(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
     {
+        if (volume.Attachment?.Service is not null)
+        {
+            _ = _told.Remove(volume.Name);
+            return null;
+        }
+
         bool lacksPath = LacksPath(moment, volume);
         bool isStuck = Stuck.HasFailed(volume, moment.NowMs);
         if (volume is not { Standing: VolumeStanding.Ready, Attachment: { } attachment })
@@ -263,7 +311,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         if (problem is null || failed.Count > 0)
         {
             IReadOnlyList<NodeLink> broken = moment.BrokenLinks ?? BrokenLinks;
-            problem = Hosts.Choose(moment, volume, broken, failed, out to) ?? problem;
+            problem = Hosts.Rank(moment, volume, broken, failed, out IEnumerable<NodeRecord> fit) ?? problem;
+            to = fit.FirstOrDefault();
         }
 
         if (problem is not null || to is null)
@@ -282,21 +331,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
         string reason = $"{cause}; node {to.Name} takes over";
         Tell(volume.Name, new ControlNote(EventKinds.Failover, volume.Name, reason), notes);
-        return new TakeOverAction(volume.Name, reason, new AttachVolume(
-            volume.Name, to.Id, _watch.BeatOf(to.Id)!.Nonce, After: volume.Epoch, Above: 0)
-        {
-            TakesOver = true,
-            IsDevice = attachment.IsDevice,
-            IsReadOnly = attachment.IsReadOnly,
-            VhostUser = attachment.VhostUser,
-            Nvme = NvmeOrder.Continuing(attachment.Nvme),
-            Nbd = standby?.Nbd ?? HostChoice.NbdOn(attachment.Nbd, from, to),
-            SecureNbd = standby?.SecureNbd ?? (attachment.SecureNbd is { } secure
-                ? secure with { Address = HostChoice.NbdOn(secure.Address, from, to)! } : null),
-            Reason = $"node {host} was {trouble}",
-            NowMs = moment.UnixMs,
-            Configuration = volume.Degrade == DegradePolicy.Auto ? volume.Configuration.Number : null,
-        })
+        return new TakeOverAction(
+            volume.Name, reason, Hosts.CommandFor(moment, volume, to, $"node {host} was {trouble}"))
         {
             HeardMs = _watch.HeardMs(attachment.Node),
         };

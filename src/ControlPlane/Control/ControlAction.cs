@@ -4,15 +4,29 @@ using Ublk.ControlPlane.Metadata;
 namespace Ublk.ControlPlane.Control;
 
 /// <summary>An action that the controller requests for a volume; one of each kind at a time.</summary>
-internal abstract record ControlAction(string Volume, string Reason);
+internal abstract record ControlAction(string Volume, string Reason)
+{
+    /// <summary>When the volume's host was last heard, by the controller's clock.</summary>
+    public long HeardMs { get; init; }
+
+    /// <summary>The failovers that it orders.</summary>
+    public virtual IEnumerable<AttachVolume> Failovers => [];
+}
 
 /// <summary>Attach the volume to another node.</summary>
 /// <param name="Command">The metadata command; it names the epoch it is based on.</param>
 internal sealed record TakeOverAction(string Volume, string Reason, AttachVolume Command)
     : ControlAction(Volume, Reason)
 {
-    /// <summary>When the lost host was last heard, by the controller's clock.</summary>
-    public long HeardMs { get; init; }
+    public override IEnumerable<AttachVolume> Failovers => [Command];
+}
+
+/// <summary>Change the service whose first volume this is.</summary>
+internal sealed record ServiceAction(string Volume, string Reason, ClusterCommand Command)
+    : ControlAction(Volume, Reason)
+{
+    public override IEnumerable<AttachVolume> Failovers =>
+        (Command as PlaceService)?.Parts.Where(part => part.Reason is not null) ?? [];
 }
 
 /// <summary>Detach the volume from its silent node.</summary>
@@ -47,6 +61,9 @@ internal sealed record ControlPlan(IReadOnlyList<ControlAction> Actions, IReadOn
 
     /// <summary>How many actions go into one command. If several do, all nodes have its level.</summary>
     public int ActionsPerCommand { get; init; } = 1;
+
+    /// <summary>Each gets a command of its own.</summary>
+    public IReadOnlyList<ServiceAction> ServiceActions { get; init; } = [];
 
     /// <summary>Whether this node is to give up the lead of the metadata.</summary>
     public bool Resigns { get; init; }

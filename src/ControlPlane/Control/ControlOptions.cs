@@ -45,6 +45,12 @@ internal sealed record ControlOptions
     /// </summary>
     public int StuckHostMs { get; init; } = 15_000;
 
+    /// <summary>
+    /// How long a host has neither a lease nor a leader before it stops a volume's users: 5 s by default, by
+    /// when the others have failed the volume over if they can.
+    /// </summary>
+    public int IsolationMs => SilenceMs + 3200;
+
     /// <summary>How long a node may be down before its replicas are rebuilt elsewhere; 0 for never.</summary>
     public long RebuildMs { get; init; } = 600_000;
 

@@ -19,6 +19,7 @@ internal sealed record LiveNode(Heartbeat Beat, long AliveMs)
             Level = report.Level ?? 0, Heard = [],
             LogFault = report.LogProblem is { } problem ? new LogFault(problem, IsLost: false) : null,
             NvmePaths = Heartbeat.VolumesOf(report.NvmePaths),
+            Services = report.Services,
             Volumes =
             [
                 .. report.Attachments.Select(one => new HeldVolume(
@@ -93,9 +94,18 @@ internal sealed record FailoverForecast(
                 _ = settled.Add(action.Volume);
             }
 
+            foreach (AttachVolume part in plan.ServiceActions
+                .SelectMany(action => (action.Command as PlaceService)?.Parts ?? []))
+            {
+                takeOvers[part.Volume] = (part.Node, ms);
+                _ = settled.Add(part.Volume);
+            }
+
             // The heartbeats stay the same, so only a pause can end a wait.
             settled.UnionWith(plan.Notes.Where(note => !mustPause && note.Kind == EventKinds.FailoverWaits)
-                .Select(note => note.Subject));
+                .SelectMany(note => now.State.ServiceOf(note.Subject) is { } service &&
+                    service.HostIn(now.State) == lost
+                        ? service.Definition.Volumes.Select(one => one.Volume) : [note.Subject]));
         }
 
         return new FailoverForecast(leader, takeOvers, controller.Notes);

@@ -19,17 +19,17 @@ internal sealed class HostChoice(NodeWatch watch)
     private Dictionary<uint, int> _attachments = [];
     private ExportAddresses _addresses = new([]);
 
-    /// <summary>Chooses the node.</summary>
+    /// <summary>Finds the suitable nodes.</summary>
     /// <param name="broken">The broken links.</param>
     /// <param name="failed">The hosts that have failed to serve the volume.</param>
-    /// <param name="chosen">The node; null if none is suitable.</param>
-    /// <returns>A message that says why no node is suitable; null if one was chosen.</returns>
-    public string? Choose(
+    /// <param name="ranked">The nodes, the best one first.</param>
+    /// <returns>A message that says why no node is suitable; null if some are.</returns>
+    public string? Rank(
         ControlMoment moment, VolumeRecord volume, IReadOnlyList<NodeLink> broken,
-        IReadOnlyCollection<uint> failed, out NodeRecord? chosen)
+        IReadOnlyCollection<uint> failed, out IEnumerable<NodeRecord> ranked)
     {
         (ClusterState state, long nowMs) = (moment.State, moment.NowMs);
-        chosen = null;
+        ranked = [];
         if (ShortageOf(state, volume, broken, nowMs) is { } shortage)
         {
             return shortage;
@@ -38,7 +38,7 @@ internal sealed class HostChoice(NodeWatch watch)
         // The volume's client is on one of the two nodes that share it.
         if (volume.Sharing?.Standby.Node is { } standby && watch.IsThere(standby, nowMs))
         {
-            chosen = state.Node(standby);
+            ranked = state.Node(standby) is { } partner ? [partner] : [];
             return null;
         }
 
@@ -76,7 +76,7 @@ internal sealed class HostChoice(NodeWatch watch)
         IReadOnlyList<int> inSync = watch.BeatOf(attachment.Node)?.Of(volume)?.InSync ?? [];
 
         // A program below the cluster's level may not learn that it has got the volume.
-        chosen = fit
+        ranked = fit
             .OrderBy(node => failed.Contains(node.Id))
             .ThenByDescending(node => watch.BeatOf(node.Id)!.Level >= state.Level)
             .ThenByDescending(node => HasPath(volume, node.Id))
@@ -88,8 +88,26 @@ internal sealed class HostChoice(NodeWatch watch)
             .ThenByDescending(node => RankOf(volume, node.Id, inSync))
             .ThenByDescending(node => watch.AliveMs(node.Id, nowMs) >= SteadyMs)
             .ThenBy(node => _attachments.GetValueOrDefault(node.Id))
-            .ThenBy(node => node.Id).First();
+            .ThenBy(node => node.Id);
         return null;
+    }
+
+    /// <summary>The command that gives an attached volume to a node that is there.</summary>
+    /// <param name="reason">Null for a planned move.</param>
+    public AttachVolume CommandFor(ControlMoment moment, VolumeRecord volume, NodeRecord to, string? reason)
+    {
+        AttachmentRecord now = volume.Attachment!;
+        NodeRecord? from = moment.State.Node(now.Node);
+        AttachmentRecord? standby = volume.IsStandbyNode(to.Id) ? volume.Sharing!.Standby : null;
+        return AttachVolume.Keeping(volume, to.Id, watch.BeatOf(to.Id)!.Nonce) with
+        {
+            Nbd = standby?.Nbd ?? NbdOn(now.Nbd, from, to),
+            SecureNbd = standby?.SecureNbd ?? (now.SecureNbd is { } secure
+                ? secure with { Address = NbdOn(secure.Address, from, to)! } : null),
+            Reason = reason,
+            NowMs = moment.UnixMs,
+            Configuration = volume.Degrade == DegradePolicy.Auto ? volume.Configuration.Number : null,
+        };
     }
 
     /// <summary>Whether a volume's NVMe host reaches a fit node, but not its writer.</summary>

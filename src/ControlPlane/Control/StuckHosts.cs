@@ -4,8 +4,8 @@ using Ublk.ControlPlane.Metadata;
 namespace Ublk.ControlPlane.Control;
 
 /// <summary>
-/// Finds the hosts that have got a volume by a failover and cannot serve it, for example because another
-/// program has its port, or a link to a replica is broken. Has no clock.
+/// Finds the hosts that have got a volume by a failover or with its service and cannot serve it, for
+/// example because another program has its port, or its start hook fails. Has no clock.
 /// </summary>
 internal sealed class StuckHosts(NodeWatch watch, ControlOptions options)
 {
@@ -43,7 +43,8 @@ internal sealed class StuckHosts(NodeWatch watch, ControlOptions options)
     /// <summary>Follows a volume. True if its host has had its time, and another is to be tried.</summary>
     public bool HasFailed(VolumeRecord volume, long nowMs)
     {
-        if (volume.Attachment is not { Reason: not null, Node: var host } ||
+        uint host = volume.Attachment?.Node ?? 0;
+        if (volume.Attachment is not ({ Reason: not null } or { Service: not null }) ||
             (_failed.ContainsKey(volume.Id) && watch.BeatOf(host)?.Of(volume) is { IsServed: true }))
         {
             _ = _failed.Remove(volume.Id);

@@ -16,6 +16,23 @@ internal static class AttachmentCauses
         [DetachedTooFew, Silent, NotRunning, Creating, Filling, Deleting, Leaving, FrontendMissing,
             DetachedDegraded, NoFrontend, Moved, Detached];
 
+    /// <summary>Says which frontends of a served volume are not available; null if all are.</summary>
+    public static string? MissingFrontendOf(VolumeSituation s)
+    {
+        (AttachmentRecord? wanted, AttachmentView? view) =
+            (s.Facts.Record.Attachment, s.Facts.View.Attachment);
+        bool lacksDevice = wanted is { IsDevice: true } && view?.Device is null;
+        bool lacksNbd = wanted?.NbdAddress is not null && view?.Nbd is null;
+        return (lacksDevice, lacksNbd) switch
+        {
+            (true, true) => "neither its device nor its NBD address is",
+            (true, false) => "its device is not",
+            (false, true) => "its NBD address is not",
+            _ => wanted?.VhostUser is not null && view?.VhostUser is null
+                ? "its vhost-user socket is not" : null,
+        };
+    }
+
     private static IEnumerable<Finding> Creating(VolumeSituation s)
     {
         if (s.Phase == VolumePhase.Creating)
@@ -130,6 +147,12 @@ internal static class AttachmentCauses
                 what + $"It cannot be attached elsewhere: {Shortfall.ToBegin(s)}. Nothing is lost by " +
                 $"waiting; {mend}.{Shortfall.WayOut(s)}", command);
         }
+        else if (s is { IsCurrent: true, HasEveryWrite: true, Facts.Record.Attachment.Service: { } service })
+        {
+            yield return Findings.Of(FindingCode.AttachedSilent, Severity.Critical,
+                what + $"It can go to another node only together with service {service}.",
+                OperatorCommand.Service("explain", service));
+        }
         else if (s is { IsCurrent: true, HasEveryWrite: true } && s.NodeToAttach is { } target)
         {
             yield return Findings.Of(FindingCode.TakeoverPossible, Severity.Critical,
@@ -202,6 +225,15 @@ internal static class AttachmentCauses
             string? target = s.IsCurrent && s.CanRecover ? s.NodeToAttach : null;
             string users = s.Facts.Record.Attachment?.Nvme is null
                 ? $"its device on node {name} is then removed" : "its NVMe host follows it";
+            if (s.Facts.Record.Attachment?.Service is { } service)
+            {
+                yield return Findings.Of(FindingCode.AttachedOnLeaving,
+                    isLeaving ? Severity.Warning : Severity.Note,
+                    $"volume {s.Volume} is attached to node {name}, which {how}, with service {service}.",
+                    OperatorCommand.Service("move", service));
+                yield break;
+            }
+
             yield return Findings.Of(FindingCode.AttachedOnLeaving,
                 isLeaving ? Severity.Warning : Severity.Note,
                 $"volume {s.Volume} is attached to node {name}, which {how}: " + (target is null
@@ -213,20 +245,9 @@ internal static class AttachmentCauses
 
     private static IEnumerable<Finding> FrontendMissing(VolumeSituation s)
     {
-        AttachmentRecord? wanted = s.Facts.Record.Attachment;
         AttachmentView? view = s.Facts.View.Attachment;
-        bool lacksDevice = wanted is { IsDevice: true } && view?.Device is null;
-        bool lacksNbd = wanted?.NbdAddress is not null && view?.Nbd is null;
-        bool lacksSocket = wanted?.VhostUser is not null && view?.VhostUser is null;
-        if (s.Phase == VolumePhase.Serving && (lacksDevice || lacksNbd || lacksSocket))
+        if (s.Phase == VolumePhase.Serving && MissingFrontendOf(s) is { } what)
         {
-            string what = (lacksDevice, lacksNbd) switch
-            {
-                (true, true) => "neither its device nor its NBD address is",
-                (true, false) => "its device is not",
-                (false, true) => "its NBD address is not",
-                (false, false) => "its vhost-user socket is not",
-            };
             yield return Findings.Of(FindingCode.FrontendMissing, Severity.Warning,
                 $"volume {s.Volume} is served on node {s.AttachedNode}, but {what} available" +
                 $"{Phrase.InParentheses(view?.Problem)}: clients cannot reach it that way. Check the " +

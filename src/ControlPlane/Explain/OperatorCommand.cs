@@ -58,6 +58,8 @@ internal static class OperatorCommand
 
     public static Advice Move(string volume, string node) => new($"qublk volume move {volume} {node}");
 
+    public static Advice Service(string verb, string service) => new($"qublk service {verb} {service}");
+
     public static Advice Unshare(string volume, string node) => new($"qublk volume unshare {volume} {node}");
 
     public static Advice Scrub(string volume) => new($"qublk volume scrub {volume}");

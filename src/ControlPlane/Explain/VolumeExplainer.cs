@@ -14,6 +14,7 @@ internal static class VolumeExplainer
         .. SharingCauses.All,
         .. WriterCauses.All,
         .. NvmeCauses.All,
+        .. ServiceCauses.All,
         .. FailoverCauses.All,
         .. ScrubCauses.All,
         .. ExclusionCauses.All,

@@ -17,6 +17,9 @@ internal sealed record WriterFacts
     /// <summary>Why it has no epoch, or why its attempt failed; null if there is no problem.</summary>
     public string? Problem { get; init; }
 
+    /// <inheritdoc cref="AttachmentReport.HookProblem"/>
+    public string? HookProblem { get; init; }
+
     /// <summary>Whether it is resuming the attachment after a daemon restart.</summary>
     public bool HasRestarted { get; init; }
 
@@ -71,6 +74,9 @@ internal sealed record VolumeFacts
 
     /// <summary>The record once for each named backup schedule, with that schedule and its history.</summary>
     public IReadOnlyList<VolumeRecord> NamedBackups { get; init; } = [];
+
+    /// <summary>The service that it belongs to; null for none.</summary>
+    public ServiceView? Service { get; init; }
 
     /// <summary>The volumes that share its unfinished restore; null if it has none.</summary>
     public RestoreGroup? RestoreGroup { get; init; }

@@ -10,7 +10,7 @@ internal static class VolumeHealth
 
     /// <summary>
     /// Served, but a replica is missing, excluded or not in sync. Also a volume whose data may be corrupt,
-    /// and a standby that is behind.
+    /// one whose frontend, hook or service has failed, and a standby that is behind.
     /// </summary>
     public const string Degraded = "degraded";
 
@@ -56,7 +56,8 @@ internal static class VolumeHealth
 
         if (situation.Deciding.Any(replica => !replica.IsInSync || replica.IsDamaged) ||
             situation.Excluded.Any() || situation.Surplus < 0 ||
-            situation.Writer is { Scrub.BlocksNotRepaired: > 0 })
+            situation.Writer is { Scrub.BlocksNotRepaired: > 0 } || ServiceCauses.HaveFailed(situation) ||
+            AttachmentCauses.MissingFrontendOf(situation) is not null)
         {
             return Degraded;
         }

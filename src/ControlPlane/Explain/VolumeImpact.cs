@@ -52,12 +52,12 @@ internal sealed class VolumeImpact(VolumeFacts before)
         var then = new VolumeSituation(after);
         bool excludes = then.Survival.GoesOn && !then.CanPromise;
         (string without, bool? isAlone) = excludes ? Exclusion(then) : ("", null);
-        return WithoutHost(lost, after, then, forecast, excludes ? ExcludeMs : 0) switch
+        VolumeFateView fate = WithoutHost(lost, after, then, forecast, excludes ? ExcludeMs : 0) with
         {
-            { Outcome: WhatIfOutcome.FailsOver } fate =>
-                fate with { Text = fate.Text + without, IsAlone = isAlone },
-            var fate => fate,
+            Service = attachment.Service,
         };
+        return fate.Outcome == WhatIfOutcome.FailsOver
+            ? fate with { Text = fate.Text + without, IsAlone = isAlone } : fate;
     }
 
     /// <summary>The volume's fate if a replica fails, and its host goes on.</summary>
@@ -145,7 +145,8 @@ internal sealed class VolumeImpact(VolumeFacts before)
         string? host = before.Nodes.FirstOrDefault(node => node.Id == next.Node)?.Name;
         int seconds = (int)Math.Ceiling((next.AfterMs + AttachMs + excludeMs) / 1000.0);
         return new VolumeFateView(volume.Name, WhatIfOutcome.FailsOver, $"pauses about {seconds} s, then " +
-            (host is null ? "its scheduler can attach it to another node" : $"node {host} serves it"))
+            (host is null ? "its scheduler can attach it to another node" : $"node {host} serves it") +
+            (volume.Attachment!.Service is { } service ? $", and starts service {service}" : ""))
         {
             NextNode = host, PauseSeconds = seconds,
         };
@@ -153,7 +154,6 @@ internal sealed class VolumeImpact(VolumeFacts before)
 
     private static VolumeFateView WithoutFailover(VolumeFacts after, FailoverForecast forecast)
     {
-        string volume = after.Record.Name;
         VolumeFateView found = Stops(after, "stops");
         if (forecast.Leader is null)
         {
@@ -165,7 +165,9 @@ internal sealed class VolumeImpact(VolumeFacts before)
             };
         }
 
-        if (forecast.Notes.FirstOrDefault(note => note.Subject == volume) is { } note)
+        string subject = after.Service is { Node: not null } service ? service.Volumes[0].Volume
+            : after.Record.Name;
+        if (forecast.Notes.FirstOrDefault(note => note.Subject == subject) is { } note)
         {
             return found with { Text = $"stops: {note.Text}" };
         }

@@ -48,5 +48,6 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(ClusterRules.PauseLevel, "old-age",
             "cluster rotate; removed nodes and deleted snapshots count for no limit"),
         new(ClusterRules.PauseLevel, "digit-names", "snapshots whose names begin with a digit"),
+        new(ClusterRules.PauseLevel, "services", "service create"),
     ];
 }

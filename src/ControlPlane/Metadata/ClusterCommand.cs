@@ -70,6 +70,11 @@ namespace Ublk.ControlPlane.Metadata;
 [JsonDerivedType(typeof(DemoteVolumes), "demote-volumes")]
 [JsonDerivedType(typeof(PauseVolumes), "pause-volumes")]
 [JsonDerivedType(typeof(ResolveVolumes), "resolve-volumes")]
+[JsonDerivedType(typeof(DefineService), "define-service")]
+[JsonDerivedType(typeof(StartService), "start-service")]
+[JsonDerivedType(typeof(ChangeService), "change-service")]
+[JsonDerivedType(typeof(PlaceService), "place-service")]
+[JsonDerivedType(typeof(DeleteService), "delete-service")]
 internal abstract record ClusterCommand
 {
     /// <summary>
@@ -275,6 +280,17 @@ internal sealed record AttachVolume(string Volume, uint Node, ulong Nonce, ulong
     /// volume from a host that has just excluded the new one.
     /// </summary>
     public ulong? Configuration { get; init; }
+
+    /// <summary>Takes an attached volume over, with the frontends that it has.</summary>
+    public static AttachVolume Keeping(VolumeRecord volume, uint node, ulong nonce)
+    {
+        AttachmentRecord now = volume.Attachment!;
+        return new(volume.Name, node, nonce, After: volume.Epoch, Above: 0)
+        {
+            TakesOver = true, IsDevice = now.IsDevice, IsReadOnly = now.IsReadOnly, VhostUser = now.VhostUser,
+            Nvme = NvmeOrder.Continuing(now.Nvme), Nbd = now.Nbd, SecureNbd = now.SecureNbd,
+        };
+    }
 }
 
 /// <summary>Detaches a volume.</summary>

@@ -44,6 +44,13 @@ internal static partial class ClusterMachine
 
         bool hasFrontend =
             attach is not { IsDevice: false, Nbd: null, SecureNbd: null, VhostUser: null, Nvme: null };
+        bool isRenewal = hasFrontend && attach is { Reason: null, Nvme: null } &&
+            (attach.Node, attach.IsDevice) == (volume.Attachment?.Node, volume.Attachment?.IsDevice);
+        if (!isRenewal && RefusalIfInService(volume) is { } inService)
+        {
+            return inService;
+        }
+
         if (hasFrontend && volume.Unavailability is { } why)
         {
             return Change.Not(CommandStatus.Refused, why);
@@ -110,7 +117,7 @@ internal static partial class ClusterMachine
                 Nbd = attach.Nbd, SecureNbd = attach.SecureNbd, IsReadOnly = attach.IsReadOnly,
                 VhostUser = attach.VhostUser, Nvme = attach.Nvme?.Host,
                 Reason = attach.Reason ?? (isSameNode ? now!.Reason : null),
-                SharedUpTo = sharedUpTo,
+                SharedUpTo = sharedUpTo, Service = now?.Service,
             },
             Nvme = NvmeRules.After(volume, attach, lastEpoch),
             Sharing = isSameNode && attach.Nvme is null ? volume.Sharing : null,
@@ -162,7 +169,7 @@ internal static partial class ClusterMachine
         // A writer that was replaced meanwhile must not detach its successor.
         if (volume.Attachment?.Epoch == detach.Epoch)
         {
-            return To(state, volume with { Attachment = null, Sharing = null });
+            return RefusalIfInService(volume) ?? To(state, volume with { Attachment = null, Sharing = null });
         }
 
         if (volume.Attachment is null)
@@ -173,4 +180,7 @@ internal static partial class ClusterMachine
         return Change.Not(CommandStatus.Conflict,
             $"volume {volume.Name} is attached in epoch {volume.Attachment.Epoch}, not {detach.Epoch}");
     }
+
+    private static Change? RefusalIfInService(VolumeRecord volume) =>
+        ServiceRules.ObstacleOf(volume) is { } obstacle ? Change.Not(CommandStatus.Refused, obstacle) : null;
 }

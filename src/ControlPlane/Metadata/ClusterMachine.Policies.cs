@@ -54,7 +54,7 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Refused, ClusterRules.NotReady(volume));
         }
 
-        if (volume.Unavailability is { } why)
+        if ((volume.Unavailability ?? ServiceRules.ObstacleToLosing(state, volume.Name)) is { } why)
         {
             return Change.Not(CommandStatus.Refused, why);
         }
@@ -80,7 +80,7 @@ internal static partial class ClusterMachine
         Volumes = [.. state.Volumes.Append(added).OrderBy(volume => volume.Name, StringComparer.Ordinal)],
     };
 
-    private static Change StillAttached(VolumeRecord volume) => Change.Not(
+    private static Change StillAttached(VolumeRecord volume) => RefusalIfInService(volume) ?? Change.Not(
         CommandStatus.Refused,
         $"volume {volume.Name} is attached; detach it first: qublk volume detach {volume.Name}",
         Reasons.Attached);

@@ -102,6 +102,19 @@ internal static partial class ClusterMachine
                 $"volume {volume.Name} is a standby; to delete it: qublk standby delete {volume.Name}");
         }
 
+        if (standing == VolumeStanding.Deleting &&
+            ServiceRules.ObstacleToLosing(state, volume.Name) is { } inService)
+        {
+            return Change.Not(CommandStatus.Refused, inService);
+        }
+
+        if (change.Failover is not (null or FailoverPolicy.Auto) && volume.Attachment?.Service is { } service)
+        {
+            return Change.Not(CommandStatus.Refused,
+                $"volume {volume.Name} fails over with service {service}; to suspend that: " +
+                $"qublk service pause {service}");
+        }
+
         if (standing == VolumeStanding.Deleting && volume.Attachment is not null)
         {
             return StillAttached(volume);

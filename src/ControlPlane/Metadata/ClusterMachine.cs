@@ -73,7 +73,7 @@ internal static partial class ClusterMachine
                 MoveBackups move => Apply(state, move),
                 PauseVolumes pause => Apply(state, pause),
                 ResolveVolumes resolve => Apply(state, resolve),
-                _ => ApplyToStandby(state, command),
+                _ => ApplyToService(state, command),
             };
         ClusterState after = change.State is not { } changed ? state : changed with
         {

@@ -240,6 +240,14 @@ internal sealed record ClusterState
     [JsonPropertyName("standbys")]
     public IReadOnlyList<StandbyRecord>? RecordedStandbys { get; init; }
 
+    /// <summary>Sorted by name.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<ServiceRecord> Services => RecordedServices ?? [];
+
+    /// <summary>The services as they are stored; null if there never was one.</summary>
+    [JsonPropertyName("services")]
+    public IReadOnlyList<ServiceRecord>? RecordedServices { get; init; }
+
     /// <summary>The state without the secrets that only voters may hold.</summary>
     public ClusterState WithoutSecrets() => this with
     {
@@ -276,6 +284,28 @@ internal sealed record ClusterState
     /// <summary>A snapshot that is not deleted; null if there is none.</summary>
     public SnapshotRecord? Snapshot(SnapshotKey key) =>
         VolumeWithId(key.Volume)?.Snapshots.FirstOrDefault(one => one.Id == key.Snapshot);
+
+    /// <summary>A service by its name; null if there is none.</summary>
+    public ServiceRecord? Service(string name) => Services.FirstOrDefault(service => service.Name == name);
+
+    /// <summary>The service that names a volume, also a stopped one; null if there is none.</summary>
+    public ServiceRecord? ServiceOf(string volume)
+    {
+        // Asked for each volume of the cluster, so it allocates nothing.
+        for (int at = 0; at < Services.Count; at++)
+        {
+            IReadOnlyList<ServiceVolume> parts = Services[at].Definition.Volumes;
+            for (int part = 0; part < parts.Count; part++)
+            {
+                if (parts[part].Volume == volume)
+                {
+                    return Services[at];
+                }
+            }
+        }
+
+        return null;
+    }
 
     /// <summary>An access by its name; null if there is none.</summary>
     public AccessRecord? Access(string name) => Accesses.FirstOrDefault(access => access.Name == name);

@@ -36,6 +36,8 @@ internal static class CommandLevels
     {
         PauseVolumes or ResolveVolumes or RecordNvmeMachine or ChangeVolume { ForgetsFailovers: true } =>
             ClusterRules.PauseLevel,
+        DefineService or StartService or ChangeService or PlaceService or DeleteService =>
+            ClusterRules.PauseLevel,
         AdmitNode { ForgetsRemoved: true } or ReplaceNode { Admit.ForgetsRemoved: true } or
             DeleteSnapshot { Absent: not null } or RecordSnapshots { IgnoresDeleted: true } =>
             ClusterRules.PauseLevel,

@@ -18,7 +18,8 @@ internal static class SharingRules
                 $"qublk volume move {volume.Name} {node.Name}";
         }
 
-        return volume.AttachmentOn(node.Id) is null ? ObstacleOf(state, volume) : null;
+        return ServiceRules.ObstacleOf(volume) ??
+            (volume.AttachmentOn(node.Id) is null ? ObstacleOf(state, volume) : null);
     }
 
     /// <summary>Why a node cannot leave a sharing; null if it can, or does not have the volume.</summary>

@@ -69,6 +69,9 @@ internal sealed record AttachmentRecord
     /// <summary>The reason for the automatic failover to this node; null if an operator chose it.</summary>
     public string? Reason { get; init; }
 
+    /// <summary>The service with which the volume comes and goes; null for none.</summary>
+    public string? Service { get; init; }
+
     /// <summary>
     /// Writes up to this epoch are no news to its clients, because it shared the volume with their writer;
     /// null if it never shared it.

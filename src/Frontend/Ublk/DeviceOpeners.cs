@@ -22,6 +22,21 @@ public static class DeviceOpeners
     /// <returns>Null for none.</returns>
     public static string? FindOther(string disk) => Find(disk, Environment.ProcessId);
 
+    /// <summary>Names a process that has a file open in a directory, or works there; null for none.</summary>
+    public static string? FindBelow(string directory)
+    {
+        bool IsBelow(string link) => $"{UnlessGone(() => new FileInfo(link).LinkTarget)}/"
+            .StartsWith($"{directory}/", StringComparison.Ordinal);
+        return FindProcess(process => IsBelow($"{process}/cwd") || HasOpen(process, IsBelow)) is { } id
+            ? $"process {id} ({TextOf($"/proc/{id}/comm")})" : null;
+    }
+
+    private static int? FindProcess(Func<string, bool> isWanted, int? ignored = null) => (
+        from process in Directory.EnumerateDirectories("/proc")
+        let id = int.TryParse(Path.GetFileName(process), out int number) ? number : (int?)null
+        where id is not null && id != ignored && isWanted(process)
+        select id).FirstOrDefault();
+
     // Numbers are compared, because a container opens a device under a name of its own.
     private static string? Find(string disk, int? ignoredProcess)
     {
@@ -32,13 +47,9 @@ public static class DeviceOpeners
             ? UnlessGone(() => new FileInfo(link).LinkTarget) == disk
             : PathStatus.BlockDeviceAt(link) is { } found && numbers.Contains(found);
 
-        foreach (string process in Directory.EnumerateDirectories("/proc"))
+        if (FindProcess(process => HasOpen(process, IsDisk), ignoredProcess) is { } id)
         {
-            if (int.TryParse(Path.GetFileName(process), out int id) && id != ignoredProcess &&
-                HasOpen(process, IsDisk))
-            {
-                return $"process {id}";
-            }
+            return $"process {id}";
         }
 
         foreach (string loop in UnlessGone(() => Directory.GetDirectories("/sys/block", "loop*")) ?? [])

@@ -77,7 +77,10 @@ public sealed class UblkDevice
             Check(driver.SetParameters(device.Id, parameters), $"set the parameters of {device.Id}");
             await device.OpenAsync().ConfigureAwait(false);
             await device.FetchAsync().ConfigureAwait(false);
-            await device.GoLiveAsync($"start device {device.Id}", driver.Start).ConfigureAwait(false);
+            Task<int> start =
+                options.Start?.Invoke(device.Id) ??
+                    Task.Run(() => driver.Start(device.Id, options.ServerPid));
+            await device.GoLiveAsync($"start device {device.Id}", start).ConfigureAwait(false);
             return device;
         }
         catch
@@ -115,8 +118,8 @@ public sealed class UblkDevice
         {
             await device.OpenAsync().ConfigureAwait(false);
             await device.FetchAsync().ConfigureAwait(false);
-            await device.GoLiveAsync($"take over device {deviceId}", driver.EndRecovery)
-                .ConfigureAwait(false);
+            Task<int> end = Task.Run(() => driver.EndRecovery(deviceId, options.ServerPid));
+            await device.GoLiveAsync($"take over device {deviceId}", end).ConfigureAwait(false);
             return device;
         }
         catch
@@ -312,9 +315,8 @@ public sealed class UblkDevice
     }
 
     // The driver waits until every tag is fetched, which never happens if it refused a fetch.
-    private async Task GoLiveAsync(string what, Func<int, int, int> command)
+    private async Task GoLiveAsync(string what, Task<int> live)
     {
-        Task<int> live = Task.Run(() => command(Id, _options.ServerPid));
         await Task.WhenAny(live, _queues.Ended).ConfigureAwait(false);
         if (Fault is { } fault)
         {

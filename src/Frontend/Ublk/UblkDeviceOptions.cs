@@ -49,6 +49,9 @@ public sealed record UblkDeviceOptions
     /// <summary>The server's process ID, as reported to the driver.</summary>
     public int ServerPid { get; init; } = Environment.ProcessId;
 
+    /// <summary>Stands in for <see cref="IUblkDriver.Start"/>, and gets the device's number.</summary>
+    public Func<int, Task<int>>? Start { get; init; }
+
     /// <summary>How long a take-over waits for the old server to release the device.</summary>
     public TimeSpan RecoveryLimit { get; init; } = TimeSpan.FromSeconds(30);
 

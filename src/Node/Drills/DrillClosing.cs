@@ -39,7 +39,7 @@ internal sealed class DrillClosing(DrillContext services, OpenDrill drill)
         var review = new DrillReview(new DrillEvidence(drill, machine, watch.Seen)
         {
             Nodes = nodes, BeganNs = beganNs, StoppedNs = stoppedNs, IsHistoryComplete = isComplete,
-            AreImagesEqual = areEqual, Fault = watch.Moment.Fault,
+            AreImagesEqual = areEqual, Fault = watch.Moment.Fault, Service = watch.Service,
         });
         DrillReport report = review.Report();
         bool keeps = report.Verdict == Verdict.Fail || machine.IsStuck;

@@ -20,6 +20,9 @@ internal sealed record DrillMoment(long NowNs)
     /// </summary>
     public long? InSyncNs { get; init; }
 
+    /// <summary>Whether the drill's service has not answered at its address.</summary>
+    public bool IsServiceDown { get; init; }
+
     /// <summary>A reason to abort; null for none.</summary>
     public string? Alarm { get; init; }
 }
@@ -104,6 +107,10 @@ internal sealed class DrillMachine(PeerDrillRequest peerRequest, long beganNs)
         {
             Abort ??= "requests failed before the fault";
         }
+        else if (overNs > 0 && moment.IsServiceDown)
+        {
+            Abort ??= "the service did not answer this node at its address before the fault";
+        }
         else if (overNs > GraceNs)
         {
             Abort ??= isWhole
@@ -138,7 +145,8 @@ internal sealed class DrillMachine(PeerDrillRequest peerRequest, long beganNs)
     {
         long now = moment.NowNs;
         InSyncNs = moment.InSyncNs >= _enteredNs ? InSyncNs ?? moment.InSyncNs : null;
-        if (InSyncNs is null || moment.Errors != _last.Errors || now - _wroteNs > PauseNs)
+        if (InSyncNs is null || moment.Errors != _last.Errors || now - _wroteNs > PauseNs ||
+            moment.IsServiceDown)
         {
             _steady = moment;
         }

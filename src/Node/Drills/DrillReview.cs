@@ -37,6 +37,8 @@ internal sealed record DrillEvidence(OpenDrill Drill, DrillMachine Machine, Obse
 
     /// <summary>The fault, on its holder's clock; null if it was never armed.</summary>
     public required FaultState? Fault { get; init; }
+
+    public ServiceWatch? Service { get; init; }
 }
 
 /// <summary>Turns a drill's evidence into its report.</summary>
@@ -81,7 +83,7 @@ internal sealed class DrillReview
             Stuck = machine.IsStuck ? UndoOf(_evidence.Drill, _evidence.Fault) : null,
             FailedNvmeRequests = _evidence.Nodes.Where(node => node.Node.Id == _request.Roles.NvmeClient)
                 .Sum(node => node.Events.Count(one => one.Error is not null)),
-            MissingProof = ["it began"],
+            MissingProof = ["it began"], FailedUsers = [.. _evidence.Seen.FailedUsers],
             LacksFailover = _request.Scenario.Silences && !_request.Roles.HitsWitness && hosts.Count < 2,
         };
         DrillReport report = Outline();
@@ -101,6 +103,8 @@ internal sealed class DrillReview
     public static string UndoOf(OpenDrill drill, FaultState? fault) =>
         $"to end it, on node {drill.Nodes.First(node => node.Id == drill.Order.Roles.Holder).Name}: " +
         (fault?.UndoByHand ?? "qublk drill stop");
+
+    public static double Seconds(long ns) => Math.Round((double)Math.Max(ns, 0) / DrillRules.Second, 3);
 
     private DrillReport Outline() => _evidence.Drill.Report with
     {
@@ -151,6 +155,7 @@ internal sealed class DrillReview
             WritesBefore = steady.Before.AcknowledgedWrites, WritesAfter = steady.After.AcknowledgedWrites,
             SelfTest = _evidence.IsHistoryComplete ? SelfTest.Run(History.Requests, beganNs) : [],
             RecoverySeconds = recovery,
+            Service = _evidence.Service?.ReportOn(_evidence.Nodes, beganNs, stoppedNs),
             ResyncSeconds = _evidence.Machine.InSyncNs is { } inSync ? Seconds(inSync - endedNs) : null,
         };
         return (report with
@@ -160,7 +165,7 @@ internal sealed class DrillReview
                 SecondOf(fault.DeadlineNs + _holderNs), fault.EndedNs is null ? null : SecondOf(endedNs),
                 [.. signs.Where(sign => sign.IsSeen).Select(sign => sign.Text)], fault.Undone),
             SteadyState = steady, SelfTest = facts.SelfTest, ResyncSeconds = facts.ResyncSeconds,
-            ResyncBytes = _evidence.Seen.MostMissingBytes,
+            ResyncBytes = _evidence.Seen.MostMissingBytes, Service = facts.Service,
             RecoverySeconds = _evidence.IsHistoryComplete ? recovery : null,
             LongestStallSeconds =
                 _evidence.IsHistoryComplete ? _load.LongestStallSeconds(beganNs, stoppedNs) : null,
@@ -222,6 +227,8 @@ internal sealed class DrillReview
             : _request.Scenario.Proves,
         .. _evidence.Seen.Findings.Contains(FindingCode.ReplicaExcluded)
             ? (string[])["the volume excluded a replica, and took it back by itself"] : [],
+        .. facts.Service is { } service
+            ? (string[])[$"service {service.Name} answers at the end, and no two hosts had its address"] : [],
         $"none of {History.Requests.Count(one => one.IsAcknowledged)} acknowledged writes was lost, and " +
         "no read was stale or torn",
         $"all {_request.Roles.Replicas.Count} images were equal at the end",
@@ -230,8 +237,6 @@ internal sealed class DrillReview
 
     private static double UncertaintyMs(NodeEvidence node) =>
         Math.Ceiling(node.Clock.UncertaintyNs / 1e4) / 100;
-
-    private static double Seconds(long ns) => Math.Round((double)Math.Max(ns, 0) / DrillRules.Second, 3);
 
     private double SecondOf(long ns) => Seconds(ns - _evidence.BeganNs);
 }

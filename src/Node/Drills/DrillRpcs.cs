@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Drills.Faults;
 using Ublk.Node.Drills.History;
 
@@ -76,6 +77,9 @@ internal static class DrillRpcs
 /// <summary>All that a node must know of a drill.</summary>
 internal sealed record PeerDrillRequest(string Drill, DrillRequest Request, DrillRoles Roles, string VolumeId)
 {
+    /// <summary>The definition of the service that the request names.</summary>
+    public ServiceDefinition? Service { get; init; }
+
     /// <summary>What the daemon adds for its agent; it never takes this from a peer.</summary>
     public LocalFacts? Local { get; init; }
 
@@ -153,6 +157,9 @@ internal sealed record NodeObservation
 
     /// <summary>What shows that the drill's filesystem is still mounted; null if nothing does.</summary>
     public string? Mount { get; init; }
+
+    /// <summary>When its host had the address of the drill's service; null without a service.</summary>
+    public IReadOnlyList<HeldSpan>? Address { get; init; }
 }
 
 internal sealed record PeerWhatIfRequest(uint? Without);

@@ -32,6 +32,10 @@ internal static class DrillRules
         string? node = request.Node is null ? null : RequestRules.Node(request.Node);
         Need(named is null || scenario.TakesNamedVolume, $"{scenario.Name} takes no --volume; these do: " +
             string.Join(", ", Scenarios.All.Where(one => one.TakesNamedVolume).Select(one => one.Name)));
+        string? service = request.Service is null ? null : RequestRules.Name("service", request.Service);
+        Need(service is null || named is null, "give either --service or --volume");
+        Need(service is null || scenario.TakesService, $"{scenario.Name} takes no --service; these do: " +
+            string.Join(", ", Scenarios.All.Where(one => one.TakesService).Select(one => one.Name)));
         Need(node is not null || !scenario.HitsNode, $"{scenario.Name} hits a whole node: give --node NAME");
         Need(scenario.Harm == Harm.Site ? (named, request.Check) is ({ }, { }) : request.Check is null,
             "the drill site needs --volume STANDBY and --check COMMAND, and no other takes --check");
@@ -64,7 +68,7 @@ internal static class DrillRules
         {
             { IsRehearsal: true } => null,
             { HitsNode: true } => request.Node,
-            _ => request.Volume,
+            _ => request.Volume ?? request.Service,
         };
 
     public static string Id(string? id)

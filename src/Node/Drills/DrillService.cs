@@ -7,6 +7,7 @@ using Ublk.Node.Drills.Agent;
 using Ublk.Node.Drills.History;
 using Ublk.Node.Drills.Reports;
 using Ublk.Node.Operations;
+using Ublk.Node.Services;
 using Ublk.Wire;
 
 namespace Ublk.Node.Drills;
@@ -193,13 +194,19 @@ internal sealed class DrillService
             _ = ClusterAccess.VolumeIn(observed.State, volume);
         }
 
-        DrillRoles roles = DrillRoles.Choose(request, observed.State, _services.Self,
-            request.Node is { } name ? ClusterAccess.NodeIn(observed.State, name).Id : null);
+        ServiceRecord? service =
+            request.Service is null ? null : ServiceOperations.ServiceIn(observed.State, request.Service);
+        uint? named = request.Node is { } name
+            ? ClusterAccess.NodeIn(observed.State, name).Id : service?.HostIn(observed.State);
+        DrillRoles roles = DrillRoles.Choose(request, observed.State, _services.Self, named);
         bool isMounted = Scenarios.Named(request.Scenario).Harm == Harm.Restart && !roles.HitsWitness &&
             observed.ReportOf(roles.Host)?.HasDevices == true;
         return new PeerDrillRequest(
             $"{_services.Time.GetUtcNow():yyyyMMdd-HHmmss}-{HexIds.NextText()[..4]}", request,
-            roles with { IsMounted = isMounted }, DrillVolume.NextId());
+            roles with { IsMounted = isMounted }, DrillVolume.NextId())
+        {
+            Service = service?.Definition,
+        };
     }
 
     private DrillReport OutlineOf(PeerDrillRequest asked, DrillSurvey survey, Caller caller) => new()
@@ -207,7 +214,8 @@ internal sealed class DrillService
         Id = asked.Drill, Cluster = _services.Cluster.Metadata.State.Cluster,
         Coordinator = _services.Cluster.Node.Identity.Name, BeganAt = _services.Time.GetUtcNow(),
         Scenario = asked.Scenario.Name, Summary = $"The drill {asked.Scenario.Summary}.",
-        Level = asked.Scenario.LevelOn(asked.Request.Volume), StartedBy = caller, Parameters = asked.Request,
+        Level = asked.Scenario.LevelOn(asked.Request.Volume ?? asked.Request.Service),
+        StartedBy = caller, Parameters = asked.Request,
         Affected = survey.Affected, Prechecks = survey.Checks, Verdict = Verdict.Inconclusive,
     };
 

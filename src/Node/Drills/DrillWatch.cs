@@ -29,11 +29,16 @@ internal sealed class DrillWatch(DrillContext services, OpenDrill drill, long be
     /// <summary>To be read after the watch has ended.</summary>
     public Observations Seen { get; } = new(drill);
 
+    /// <summary>Null if the drill names no service.</summary>
+    public ServiceWatch? Service { get; } =
+        drill.Order.Service is { } service ? new(drill.Order.Request.Service!, service, services.Time) : null;
+
     public DrillMoment Moment => Locked(() => new DrillMoment(BootClock.NowNs)
     {
         Writes = _nodes.Sum(node => node.Writes),
         Errors = _nodes.Where(node => node.Node.Name == Seen.Hosts.LastOrDefault()).Sum(node => node.Errors),
         Fault = _fault, InSyncNs = Seen.InSyncNs, Alarm = _rules.AlarmAt(BootClock.NowNs),
+        IsServiceDown = Service is { IsDown: true },
     });
 
     /// <summary>What each node has delivered so far.</summary>
@@ -82,6 +87,7 @@ internal sealed class DrillWatch(DrillContext services, OpenDrill drill, long be
     [
         .. _nodes.Select(node => RepeatAsync(() => LookAsync(node), s_period, ending)),
         RepeatAsync(LookAtClusterAsync, s_period, ending),
+        Service is null ? Task.CompletedTask : RepeatAsync(Service.ProbeAsync, ServiceWatch.Pause, ending),
         RepeatAsync(() => Task.Run(Judge, CancellationToken.None), s_judgePeriod, ending),
     ]);
 

@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Drills.Faults;
 using Ublk.Node.Operations;
+using Ublk.Node.Services;
 
 namespace Ublk.Node.Drills;
 
@@ -47,10 +48,17 @@ internal sealed class MoveFault(ClusterAccess cluster, PeerDrillRequest request,
                 _proof.Add($"node {to.Name} has volume {volume} in epoch {now.Epoch}, after {from.Epoch}");
             }
         }
+
+        if (request.Request.Service is { } service && isWanted())
+        {
+            await new ServiceOperations(cluster).MoveAsync(service, new(), request.Roles.Host, default);
+            _proof.Add($"service {service} has left its host");
+        }
     }
 
-    public Task<string?> ProveAsync() =>
-        Task.FromResult(_proof.Count == _volumes.Length ? string.Join("; ", _proof) : null);
+    public Task<string?> ProveAsync() => Task.FromResult(
+        _proof.Count == _volumes.Length + (request.Service is null ? 0 : 1)
+            ? string.Join("; ", _proof) : null);
 
     public Task EndAsync() => Task.CompletedTask;
 

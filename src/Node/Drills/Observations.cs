@@ -31,6 +31,11 @@ internal sealed class Observations(OpenDrill drill)
     /// <summary>See <see cref="DrillMoment.InSyncNs"/>.</summary>
     public long? InSyncNs { get; private set; }
 
+    /// <summary>The hooks and services of affected volumes that had failed at the last look.</summary>
+    public IEnumerable<string> FailedUsers => _volumes.Values
+        .Select(volume => FailureOfUsers(volume.Last)?.Text).OfType<string>()
+        .Distinct(StringComparer.Ordinal);
+
     /// <summary>Sentences for the report.</summary>
     public IEnumerable<string> Lines =>
     [
@@ -65,8 +70,7 @@ internal sealed class Observations(OpenDrill drill)
 
         // A scrub repairs a rotten block on its way, but says what it has found only at its end.
         InSyncNs = drilled is { View.Health: VolumeHealth.Healthy, Scrub: not { IsRunning: true } } &&
-            affected.All(one => one.View.Health is VolumeHealth.Healthy or VolumeHealth.Detached)
-            ? observation.AtNs : null;
+            affected.All(IsInSync) ? observation.AtNs : null;
     }
 
     public void HearProbe(DrillStage stage, bool hasFailed)
@@ -74,6 +78,15 @@ internal sealed class Observations(OpenDrill drill)
         (int runs, int failures) = _probes.GetValueOrDefault(stage);
         _probes[stage] = (runs + 1, failures + (hasFailed ? 1 : 0));
     }
+
+    private static Finding? FailureOfUsers(VolumeObservation volume) =>
+        volume.Findings.FirstOrDefault(
+            one => one.Code is FindingCode.HookFailed or FindingCode.ServiceFailed);
+
+    // A volume whose users have failed is degraded, whatever its replicas do.
+    private static bool IsInSync(VolumeObservation volume) => FailureOfUsers(volume) is null
+        ? volume.View.Health is VolumeHealth.Healthy or VolumeHealth.Detached
+        : volume.View.Replicas.All(replica => replica.Stage == ReplicaStage.InSync);
 
     private static string Describe(Watched volume)
     {
@@ -85,8 +98,10 @@ internal sealed class Observations(OpenDrill drill)
             volume.Codes.Count == 0 ? null : $"its findings were {string.Join(", ", volume.Codes)}",
             volume.Last.Scrub?.Result is { } scrub ? $"its last scrub: {scrub}" : null,
             volume.Host is { } first && view.Attachment is { } now && now.Node != first
-                ? $"it is on node {now.Node} now; to move it back: qublk volume move {view.Name} {first}"
-                    : null,
+                ? $"it is on node {now.Node} now; to move it back: qublk " +
+                    (view.Service is { } service ? $"service move {service}" : $"volume move {view.Name}") +
+                    $" {first}"
+                : null,
         ];
         return string.Join("; ", parts.OfType<string>());
     }

@@ -31,14 +31,14 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
                 $"node {Target.Name} keeps no metadata; run the drill on a voter, see 'qublk node list'")),
         ],
         Harm.Site => [.. OfStandby()],
-        _ => [.. OfNodes(), .. OfVolumes()],
+        _ => [.. OfNodes(), .. OfVolumes(), .. OfService()],
     };
 
     private NodeView Target => facts.View.Nodes.First(node => node.Id == _roles.Target);
 
     private IEnumerable<VolumeRecord> Reached =>
         facts.State.Volumes.Where(volume => !DrillVolume.Is(volume) && !_scenario.IsRehearsal &&
-        (volume.Name == request.Request.Volume || (_scenario.HitsNode &&
+        (volume.Name == request.Request.Volume || IsOfService(volume) || (_scenario.HitsNode &&
             (IsServedByTarget(volume) || volume.Replicas.Any(replica => replica.Node == _roles.Target)))));
 
     private static Precheck Check(string name, string condition, IEnumerable<string> problems) =>
@@ -59,6 +59,33 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
             ? [$"volume {name} is no standby; see 'qublk standby list'"]
             : Unless(standby.WholePointIn(facts.State) is not null,
                 $"standby {name} has no recovery point; see 'qublk volume explain {name}'"));
+    }
+
+    private IEnumerable<Precheck> OfService()
+    {
+        if (_scenario.Moves && facts.State.Volume(request.Request.Volume ?? "") is { } volume &&
+            volume.Attachment?.Service is { } owner)
+        {
+            yield return Check("service", "the volume follows no service",
+                [$"volume {volume.Name} follows service {owner}: qublk drill run move --service {owner}"]);
+        }
+
+        if (facts.View.Services?.FirstOrDefault(
+            one => one.Name == request.Request.Service) is not { } service)
+        {
+            yield break;
+        }
+
+        string explain = $"see 'qublk service explain {service.Name}'";
+        yield return Check("service", $"service {service.Name} runs, and another node can take it",
+        [
+            .. Unless(service.Address is not null,
+                $"service {service.Name} has no address to watch; drill with --node and --probe instead"),
+            .. Unless(service.State == ServiceState.Running && service.Node == Target.Name,
+                $"service {service.Name} does not run on node {Target.Name}, {explain}"),
+            .. Unless(service.Spares.Any(spare => spare.Problem is null) || _scenario.Harm == Harm.Restart,
+                $"no other node can take service {service.Name}, {explain}"),
+        ]);
     }
 
     private IEnumerable<Precheck> OfNodes()
@@ -167,12 +194,15 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
         _ => OperatorCommand.AddReplica(volume.Name),
     };
 
+    private bool IsOfService(VolumeRecord volume) =>
+        request.Service?.Volumes.Any(one => one.Volume == volume.Name) == true;
+
     private bool IsServedByTarget(VolumeRecord volume) => volume.Attachment?.Node == _roles.Target;
 
     private bool FailsOver(VolumeRecord volume) =>
         _scenario.Silences && IsServedByTarget(volume) && volume.Failover == FailoverPolicy.Auto;
 
-    private bool GetsErrors(VolumeRecord volume) => IsServedByTarget(volume) &&
+    private bool GetsErrors(VolumeRecord volume) => IsServedByTarget(volume) && !IsOfService(volume) &&
         (((_scenario.Harm == Harm.Fence || FailsOver(volume)) && volume.Attachment!.Nvme is null) ||
             (_scenario.Silences && OnQuorumLossOf(volume) == QuorumLossPolicy.Error) ||
             (_scenario.EndsDaemon && volume.Attachment!.NbdAddress is not null));
@@ -194,6 +224,11 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
 
     private string MainEffectOn(VolumeRecord volume)
     {
+        if (IsOfService(volume) && _scenario.Harm != Harm.Restart)
+        {
+            return $"goes to another node with service {request.Request.Service}, and stays there";
+        }
+
         if (_scenario.Moves)
         {
             string next = facts.State.Node(_roles.Others is [uint first, ..] ? first : 0)?.Name ?? "none";

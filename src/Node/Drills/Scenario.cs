@@ -54,6 +54,8 @@ internal sealed record Scenario(Harm Harm, string Summary, string Means, string 
 
     public bool TakesNamedVolume => Moves || Harm is Harm.DiskSlow or Harm.Site;
 
+    public bool TakesService => Harm is Harm.Move or Harm.Restart || (Silences && Harm != Harm.NvmeKill);
+
     /// <summary>Whether the other nodes stop hearing the target, so that its volumes fail over.</summary>
     public bool Silences => Harm is >= Harm.Kill and <= Harm.Mute;
 
@@ -87,8 +89,9 @@ internal sealed record Scenario(Harm Harm, string Summary, string Means, string 
         _ => 60,
     };
 
-    /// <summary>The reach of a drill: 0 none, 1 the drill volume, 2 a named volume, 3 a node.</summary>
-    public int LevelOn(string? volume)
+    /// <summary>The reach of a drill: 0 none, 1 the drill volume, 2 a named one, 3 a node.</summary>
+    /// <param name="named">The operator's volume or service; null for none.</param>
+    public int LevelOn(string? named)
     {
         if (IsRehearsal)
         {
@@ -100,7 +103,7 @@ internal sealed record Scenario(Harm Harm, string Summary, string Means, string 
             return 3;
         }
 
-        return volume is null ? 1 : 2;
+        return named is null ? 1 : 2;
     }
 
     /// <summary>Why a node with this setting takes no part; null if it does.</summary>

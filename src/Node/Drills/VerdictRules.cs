@@ -1,5 +1,6 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Drills.History;
+using Ublk.Node.Drills.Reports;
 
 namespace Ublk.Node.Drills;
 
@@ -38,6 +39,11 @@ internal sealed record VerdictFacts(DrillRequest Request, Judgement Judgement)
     public double? ResyncSeconds { get; init; }
 
     public bool HasRecovered { get; init; }
+
+    /// <inheritdoc cref="Observations.FailedUsers"/>
+    public IReadOnlyList<string> FailedUsers { get; init; } = [];
+
+    public ServiceReport? Service { get; init; }
 }
 
 /// <summary>Decides a drill's verdict: by safety first, then by doubts, then by the objectives.</summary>
@@ -52,6 +58,9 @@ internal static class VerdictRules
         [
             .. facts.Judgement.Violations.Take(MostViolations).Select(one => $"{one.Kind}: {one.Text}"),
             .. facts.AreImagesEqual == false ? (string[])["the images of replicas in sync differ"] : [],
+            .. facts.Service is { OverlapSeconds: > 0 } both
+                ? (string[])[$"two hosts had the address {both.Address} for {both.OverlapSeconds:0.###} s"]
+                : [],
         ];
         string[] misses = [.. MissesOf(facts).OfType<string>()];
         if (unsafety.Length > 0)
@@ -82,6 +91,7 @@ internal static class VerdictRules
         .. facts.MissingProof.Select(sign => $"the fault is not proven: nothing shows that {sign}"),
         If(facts.LacksFailover && facts.RecoverySeconds <= facts.Request.MaxRecoverySeconds,
             "the fault ended before the volume failed over; give it more time with --for"),
+        If(facts.Service is { Hosts: [] }, "no node saw the service's address on its host"),
         If(!facts.IsHistoryComplete, "part of the history is missing"),
         If(facts.Judgement.UndecidedBlocks > 0, $"{facts.Judgement.UndecidedBlocks} blocks are undecided"),
         If(facts.WritesBefore < DrillRules.WritesBefore,
@@ -96,12 +106,15 @@ internal static class VerdictRules
     private static IEnumerable<string?> MissesOf(VerdictFacts facts) =>
     [
         If(facts.LacksFailover, "the volume did not fail over"),
+        If(facts.Service is { IsUp: false }, $"service {facts.Service?.Name} does not answer any more"),
+        .. facts.FailedUsers,
         If(facts.FailedNvmeRequests > 0, $"{facts.FailedNvmeRequests} requests of the NVMe host failed"),
         If(facts.RecoverySeconds > facts.Request.MaxRecoverySeconds,
             $"writes paused for {facts.RecoverySeconds:F1} s; the objective is " +
             $"{facts.Request.MaxRecoverySeconds} s"),
         If(!(facts.ResyncSeconds <= facts.Request.MaxResyncSeconds),
             $"the replicas were not in sync within {facts.Request.MaxResyncSeconds} s of the fault's end"),
-        If(facts is { HasRecovered: false, ResyncSeconds: not null }, "the load did not become steady again"),
+        If(facts is { HasRecovered: false, ResyncSeconds: not null, Service: not { IsUp: false } },
+            "the load did not become steady again"),
     ];
 }

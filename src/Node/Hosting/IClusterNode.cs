@@ -5,6 +5,7 @@ using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
 using Ublk.Node.Peers;
+using Ublk.Node.Services;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
 
@@ -47,6 +48,11 @@ internal interface IClusterNode
     INodeStorage Storage { get; }
 
     NodeWork Work { get; }
+
+    IServiceManager ServiceManager { get; }
+
+    /// <summary>Null if the volume is not attached here.</summary>
+    IServedVolume? FindServed(string volume);
 
     /// <inheritdoc cref="NodeVolumes.Required"/>
     IServedVolume Served(string volume, string id);

@@ -6,6 +6,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Identity;
+using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Node.Logging;
 using Ublk.Node.Snapshots.Storage;
@@ -27,6 +28,7 @@ internal sealed record NodeSettings
     public const int RemotePort = NodePorts.Default + 4;
 
     private const string Prefix = "QUBLK_";
+    private const string UsualUnitDirectory = "/run/systemd/system";
 
     /// <summary>The node's directory.</summary>
     public required string Data { get; init; }
@@ -92,6 +94,15 @@ internal sealed record NodeSettings
 
     /// <summary>Program to run on volume events (<see cref="VolumeHook"/>); null for none.</summary>
     public string? Hook { get; init; }
+
+    /// <summary>The only units that services may start here.</summary>
+    public IReadOnlyList<string> ServiceUnits { get; init; } = [];
+
+    /// <summary>The only places at which services may mount their volumes here.</summary>
+    public IReadOnlyList<string> ServiceMounts { get; init; } = [];
+
+    /// <summary>Where systemd finds the units that the daemon writes for services.</summary>
+    public string UnitDirectory { get; init; } = UsualUnitDirectory;
 
     /// <summary>Lifetime of the node certificates that this node issues.</summary>
     public required TimeSpan CertificateLife { get; init; }
@@ -172,6 +183,13 @@ internal sealed record NodeSettings
             LogFormat = Parse(configuration, "log", DefaultFormat(), TryEnum, "text, journal or json"),
             Hook = Parse<string?>(
                 configuration, "hook", null, TryProgram, "the absolute path of an existing program"),
+            ServiceUnits =
+                ListOf(configuration, "service-units", ServiceRules.FullUnit, ServiceRules.ProblemOfUnit),
+            ServiceMounts =
+                ListOf(configuration, "service-mounts", ServiceRules.PlainPath, ServiceRules.ProblemOfMount),
+            UnitDirectory = Parse(
+                configuration, Spelled(configuration, "unit-directory"), UsualUnitDirectory, TryPath,
+                "a path"),
             CertificateLife = Parse(
                 configuration, "certificates", ClusterAuthority.NodeLife, TryLife, "1m to 365d"),
             Control = ControlOf(configuration),
@@ -228,6 +246,17 @@ internal sealed record NodeSettings
         Parse(configuration, Spelled(configuration, name), usual, SnapshotRoom.TryParse,
             "0% to 100%, or a size of at least 1M");
 
+    private static string[] ListOf(
+        IConfigurationRoot configuration, string name, Func<string, string> plain,
+        Func<string, string?> problemOf)
+    {
+        string text =
+            TextOf(configuration, name) ?? TextOf(configuration, Spelled(configuration, name)) ?? "";
+        string[] items = [.. text.Split([',', ' '], StringSplitOptions.RemoveEmptyEntries).Select(plain)];
+        return items.Select(problemOf).OfType<string>().FirstOrDefault() is { } problem
+            ? throw new CommandException(ExitCode.Usage, $"{name}: {problem}") : items;
+    }
+
     private static ControlOptions ControlOf(IConfigurationRoot configuration)
     {
         var usual = new ControlOptions();
@@ -275,6 +304,7 @@ internal sealed record NodeSettings
             "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills", "pacing",
             "web", "notify", "notify-severity", "telemetry", "polling", "remote", "snapshot-room", "batching",
             "fast-records", "status-timeout", "rebuild-slots", "backlog", "hot-set", "keep-free", "nvme",
+            "service-units", "service-mounts", "unit-directory",
         ];
 
     private delegate bool Parser<T>(string text, out T value);
@@ -301,10 +331,7 @@ internal sealed record NodeSettings
     private static T Parse<T>(
         IConfigurationRoot configuration, string name, T usual, Parser<T> parser, string expected)
     {
-        // A JSON array is read like a list with commas.
-        string[] items = [.. configuration.GetSection(name).GetChildren().Select(item => item.Value ?? "")];
-        string? text = configuration[name] ?? (items.Length > 0 ? string.Join(',', items) : null);
-        if (text is null)
+        if (TextOf(configuration, name) is not { } text)
         {
             return usual;
         }
@@ -322,6 +349,13 @@ internal sealed record NodeSettings
             : ((string[])["off", "never"]).Where(word => parser(word, out _));
         throw new CommandException(
             ExitCode.Usage, $"{name}: '{text}' is not {expected}", Spelling.Suggest(text, words));
+    }
+
+    // A JSON array is read like a list with commas.
+    private static string? TextOf(IConfigurationRoot configuration, string name)
+    {
+        string[] items = [.. configuration.GetSection(name).GetChildren().Select(item => item.Value ?? "")];
+        return configuration[name] ?? (items.Length > 0 ? string.Join(',', items) : null);
     }
 
     // JSON's false is off, or never for a setting that has that word instead.

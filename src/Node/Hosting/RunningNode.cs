@@ -10,6 +10,7 @@ using Ublk.Frontend.Ublk;
 using Ublk.Node.Disks;
 using Ublk.Node.Logging;
 using Ublk.Node.Peers;
+using Ublk.Node.Services;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
 using Ublk.Node.Volumes.Devices;
@@ -47,6 +48,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         Metadata = metadata;
         Credentials = credentials;
         Storage = new NodeStorage(this);
+        ServiceManager = new SystemdManager(settings, host.HasDevices, host.Time);
         Peers = peers;
         Control = control;
         Certifier = certifier;
@@ -110,6 +112,8 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
 
     public INodeStorage Storage { get; }
 
+    public IServiceManager ServiceManager { get; }
+
     /// <summary>Clients for the other nodes.</summary>
     public PeerClients Peers { get; }
 
@@ -146,7 +150,8 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         Volumes = held,
     };
 
-    /// <summary>The volumes attached to this node, for heartbeats.</summary>
+    public IServedVolume? FindServed(string volume) => Volumes.Find(volume);
+
     public IServedVolume Served(string volume, string id) => Volumes.Required(volume, id);
 
     public Task<IReadOnlyList<HeldVolume>> HeldAsync() => _volumes.HeldAsync();
@@ -233,6 +238,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
             HasDevices = ublk is not null || (!isWitness && NbdDriver.Open() is not null),
             Run = run,
             Hook = new VolumeHook(settings.Hook, run, context.Events, log, time),
+            Control = settings.Control,
             WindowBytes = settings.WindowBytes,
             Backlog = settings.BacklogBytes > 0 ? new BacklogBudget(settings.BacklogBytes) : null,
             BatchDelay = settings.BatchDelay,

@@ -34,6 +34,7 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
             throw new CommandException(ExitCode.Busy, problem);
         }
 
+        AttachmentRules.RequireNoService(isRepeated ? null : VolumeIn(state, volume));
         AttachmentRules.RequireHolder(state, VolumeIn(state, volume), request.Holder, node.Id);
         if (request is { IsReadOnly: true } or { Holder: not null })
         {

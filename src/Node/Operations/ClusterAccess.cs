@@ -255,6 +255,8 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
     public async Task DetachAsync(
         string volume, AttachmentRecord attachment, bool isForced, CancellationToken cancellationToken)
     {
+        AttachmentRules.RequireNoService(Metadata.State.Volume(volume));
+
         // The attached node refuses this too, but it may be down, or not know of the sharing yet.
         if (!isForced && Metadata.State.Volume(volume) is { } record &&
             SharingRules.ObstacleOf(Metadata.State, record) is { } shared)
@@ -304,6 +306,8 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
     public async Task<CommandException?> TryMoveAsync(
         string volume, AttachmentRecord from, NodeRecord to, CancellationToken cancellationToken)
     {
+        AttachmentRules.RequireNoService(Metadata.State.Volume(volume));
+
         // A drill's own clients do not leave for a move: their failed requests are part of its proof.
         bool isForced = DrillVolume.Is(Metadata.State.Volume(volume));
         var request = PeerAttachRequest.As(volume, from);

@@ -47,6 +47,7 @@ internal sealed class ClusterService(
         Overcommit = observed.State.Overcommit,
         Nodes = observed.Nodes,
         Volumes = [.. observed.State.Volumes.Select(observed.ViewOf)],
+        Services = observed.Services is [_, ..] services ? services : null,
         ExpiringAccesses = observed.ExpiringAccesses.ToArray() is [_, ..] expiring ? expiring : null,
         Jobs = [.. jobs.All.Select(job => jobs.ViewOf(job, observed.Jobs))],
     };

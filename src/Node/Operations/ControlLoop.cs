@@ -78,6 +78,7 @@ internal sealed class ControlLoop : IAsyncDisposable
                 Heartbeat beat = node.BeatOf(held, isPausing: false);
                 Send(node, beat with
                 {
+                    Services = node.Work.Services,
                     Unanswered = await probe.LookAsync(HeardNonVoters(node, beat), isReportDue),
                 });
             }
@@ -152,6 +153,12 @@ internal sealed class ControlLoop : IAsyncDisposable
             Background.Start("resignation of the leader", node.Metadata.ResignAsync());
         }
 
+        foreach (ServiceAction action in plan.ServiceActions)
+        {
+            Background.Start(
+                "end of a service's move", EndAsync(node, action, ProposeAsync(node, action.Command), 0));
+        }
+
         foreach (ControlAction[] actions in plan.Actions.Chunk(plan.ActionsPerCommand))
         {
             Task<CommandAnswer> proposed = ProposeAsync(
@@ -215,10 +222,13 @@ internal sealed class ControlLoop : IAsyncDisposable
             string text = $"{action.Reason}; the action failed and will be retried: {problem}";
             _events.Add(EventKinds.ControlFailed, action.Volume, text);
             ControlLog.Noted(_log, new ControlNote(EventKinds.ControlFailed, action.Volume, text));
+            return;
         }
-        else if (action is TakeOverAction taken && node.Metadata.State.Volume(taken.Volume) is { } volume)
+
+        foreach (VolumeRecord volume in
+            action.Failovers.Select(one => node.Metadata.State.Volume(one.Volume)).OfType<VolumeRecord>())
         {
-            node.Control.Failovers.Begin(volume.Id, taken.HeardMs);
+            node.Control.Failovers.Begin(volume.Id, action.HeardMs);
         }
     }
 

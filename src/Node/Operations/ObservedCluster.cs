@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Metadata.Nvme;
+using Ublk.Node.Services;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
@@ -197,6 +198,11 @@ internal sealed class ObservedCluster
     public IReadOnlyList<NodeView> Nodes =>
         _nodes ??= [.. State.Nodes.Where(node => node.Standing != NodeStanding.Removed).Select(ViewOf)];
 
+    public IReadOnlyList<ServiceView> Services =>
+        field ??= [.. State.Services.Select(service => ServiceViews.Of(this, service, _known.Now))];
+
+    public ServiceView ViewOf(ServiceRecord service) => Services.First(view => view.Name == service.Name);
+
     /// <summary>A node.</summary>
     public NodeView ViewOf(NodeRecord node)
     {
@@ -324,6 +330,7 @@ internal sealed class ObservedCluster
             Health = "unknown",
             Replicas = ReplicasOf(volume),
             Attachment = AttachmentViewOf(volume),
+            Service = State.ServiceOf(volume.Name)?.Name,
             Released = volume.Released is { } release && State.Node(release.Node) is { } from
                 ? new ReleaseView(from.Name, DateTimeOffset.FromUnixTimeMilliseconds(release.AtMs)) : null,
             Sharing = volume.Sharing is not { } sharing ? null : new SharingView(
@@ -354,6 +361,7 @@ internal sealed class ObservedCluster
         Record = volume,
         NamedBackups = [.. volume.ByBackupSchedule(State).Where(one => one.BackupSchedule!.Name is not null)],
         RestoreGroup = volume.Restore is { } restore ? new(State, volume, restore) : null,
+        Service = State.ServiceOf(volume.Name) is { } service ? ViewOf(service) : null,
         MetadataAnswer = _known.Leader is not null,
         AskedNode = _known.Self,
         View = view,
@@ -390,6 +398,7 @@ internal sealed class ObservedCluster
                 Stage = report.Stage,
                 Epoch = report.Epoch,
                 Problem = report.Problem,
+                HookProblem = report.HookProblem,
                 HasRestarted = report.IsResuming,
                 SizeBytes = report.SizeBytes > 0 ? report.SizeBytes : null,
                 Scrub = report.Scrub is not { } scrub ? null : new ScrubReport

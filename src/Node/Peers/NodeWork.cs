@@ -12,11 +12,16 @@ internal sealed class NodeWork
 
     public IReadOnlyList<ControlNote> Notes { get; set; } = [];
 
+    /// <summary>Null for none.</summary>
+    public IReadOnlyList<ServiceStatus>? Services { get; set; }
+
     public void Hold(AttachmentHold hold) => ImmutableInterlocked.Update(ref _holds, all => all.Add(hold));
 
     public void Release(AttachmentHold hold) =>
         ImmutableInterlocked.Update(ref _holds, all => all.Remove(hold));
 
-    public NodeReport AddTo(NodeReport report) =>
-        report with { Jobs = Jobs, Holds = _holds, Control = [.. report.Control ?? [], .. Notes] };
+    public NodeReport AddTo(NodeReport report) => report with
+    {
+        Jobs = Jobs, Holds = _holds, Control = [.. report.Control ?? [], .. Notes], Services = Services,
+    };
 }

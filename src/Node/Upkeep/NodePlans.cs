@@ -21,7 +21,7 @@ internal static class NodePlans
         }
 
         // An attempt, also of an earlier leader, may have ended between the detach and the attach.
-        bool mayBeHalfDone = from is { IsTemporary: false, Nvme: null } &&
+        bool mayBeHalfDone = from is { IsTemporary: false, Nvme: null, Service: null } &&
             !goal.HasDone(ActionKind.MoveVolume) &&
             (!goal.Memory.IsFirstRun || goal.Memory.Results.ContainsKey(ActionKind.MoveVolume));
         if (volume.Attachment?.Node != from.Node && !mayBeHalfDone)
@@ -34,7 +34,13 @@ internal static class NodePlans
             return new End(why, ExitCode.Failure);
         }
 
-        // Its holders attach it again elsewhere.
+        if (volume.Attachment?.Service is { } service)
+        {
+            return goal.Act(ActionKind.MoveVolume, $"moving service {service} to another node",
+                (operations, ended) => operations.Services.MoveAsync(service, new(), from.Node, ended));
+        }
+
+        // The work that needs a temporary attachment makes another one elsewhere.
         if (volume.Attachment is { IsTemporary: true } temporary && !mayBeHalfDone)
         {
             return goal.Act(ActionKind.Detach, "ending its temporary attachment", (operations, ended) =>

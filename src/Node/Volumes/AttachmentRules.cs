@@ -23,6 +23,7 @@ internal static class AttachmentRules
             throw new CommandException(ExitCode.Busy, ClusterRules.NotReady(volume));
         }
 
+        RequireNoService(volume);
         RequireHolder(state, volume, request.Holder, node.Value);
         if (request.TakesOver && volume.Attachment is { Nvme: not null } export &&
             !NvmeRules.Continues(volume, request.Nvme, request.IsReadOnly))
@@ -36,6 +37,15 @@ internal static class AttachmentRules
         bool isHere = volume.Attachment is { } now && now.Node == node.Value && now.Nonce == nonce;
         return volume.Attachment is null || isHere || request.TakesOver ? volume
             : throw Elsewhere(volume, state, node);
+    }
+
+    /// <summary>Refuses to attach or detach a volume of a service that has a host.</summary>
+    public static void RequireNoService(VolumeRecord? volume)
+    {
+        if (volume is not null && ServiceRules.ObstacleOf(volume) is { } obstacle)
+        {
+            throw CommandException.Unchanged(obstacle);
+        }
     }
 
     /// <summary>Whether a request to one node of a sharing only ends that sharing.</summary>
@@ -75,7 +85,19 @@ internal static class AttachmentRules
 
     /// <summary>Whether a node is to serve an attachment without a request for that.</summary>
     public static bool IsGiven(AttachmentRecord? now, NodeId node, ulong nonce) => now?.Node == node.Value &&
-        (now is { Reason: not null } or { SharedUpTo: > 0 } || (now.Nvme is not null && now.Nonce == nonce));
+        (now is { Reason: not null } or { SharedUpTo: > 0 } or { Service: not null } ||
+            (now.Nvme is not null && now.Nonce == nonce));
+
+    /// <summary>
+    /// Whether a host that is cut off stops the users of a volume. All other users wait for the network.
+    /// </summary>
+    public static bool StopsWhenIsolated(ClusterState state, VolumeRecord volume) => volume switch
+    {
+        { Attachment.Service: { } service } => state.Service(service) is { IsPaused: false },
+        { Sharing: null, Attachment: { IsTemporary: false, Nvme: null } } =>
+            volume is { Failover: FailoverPolicy.Auto, OnQuorumLoss: QuorumLossPolicy.Error },
+        _ => false,
+    };
 
     /// <summary>
     /// The previous daemon run that served a volume on this node. If it is known to be dead, replicas need

@@ -22,6 +22,8 @@ internal interface IServedVolume
 
     Task<AttachmentReport> ReportAsync();
 
+    Task<TimeSpan> LeaseLeftAsync();
+
     Task<StreamPoint> PositionAsync(bool holds);
 
     Task<bool> ReleaseAsync(StreamPoint held);

@@ -87,6 +87,10 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         }
     });
 
+    /// <inheritdoc cref="ClusterVolumeTarget.LeaseLeft"/>
+    public Task<TimeSpan> LeaseLeftAsync() =>
+        _volume is { } writer ? Loop.InvokeAsync(() => writer.LeaseLeft) : Task.FromResult(TimeSpan.Zero);
+
     public async Task LimitAsync(IoLimits limits)
     {
         if (limits != _limits && Limiter is { } limiter && !_isReleased)

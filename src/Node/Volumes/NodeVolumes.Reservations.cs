@@ -43,6 +43,31 @@ internal sealed partial class NodeVolumes
         }
     }
 
+    // Starts afresh with a volume that has ended here and is still this node's. True while that is undecided.
+    private async Task<bool> RetakeAsync(ServedVolume ended)
+    {
+        VolumeRecord? OwnIn(ClusterState state) =>
+            state.VolumeWithId(ended.Id) is { Attachment: { } now } volume && now.Node == host.Node.Value &&
+            (ended.IsAbandoned || now.Service is not null) && Find(ended.Name) is null ? volume : null;
+
+        if (_ending.IsCancellationRequested || OwnIn(host.Metadata.State) is null ||
+            OwnIn(await ReadAsync(_ending)) is not { Attachment: { } attachment } own)
+        {
+            return false;
+        }
+
+        if (attachment.Epoch > ended.LastEpoch)
+        {
+            return !TryTake(own);
+        }
+
+        // The former writer has used the present epochs.
+        await ((Task)host.Metadata.ExecuteAsync(
+            AttachVolume.Keeping(own, host.Node.Value, host.Nonce).For(own.Id), _ending))
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return true;
+    }
+
     // False while another attachment or its cleanup must finish first.
     private bool TryTake(VolumeRecord volume)
     {

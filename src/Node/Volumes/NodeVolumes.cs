@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
+using Ublk.Uring;
 using Ublk.Wire;
 
 namespace Ublk.Node.Volumes;
@@ -15,6 +16,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     // Wait for the cleanup of an earlier attachment; it takes longer only if the metadata has no leader.
     private static readonly TimeSpan s_leftLimit = TimeSpan.FromSeconds(30);
 
+    // By volume.
     private readonly SerialQueue _changes = new();
     private readonly Lock _lock = new();
     private readonly Dictionary<string, ServedVolume> _attached = new(StringComparer.Ordinal);
@@ -28,6 +30,8 @@ internal sealed partial class NodeVolumes(VolumeServices host)
 
     // Cleanup after an earlier daemon, for volumes that the local metadata does not assign to this node.
     private readonly Dictionary<string, Task> _left = new(StringComparer.Ordinal);
+
+    private CancellationToken _ending;
 
     /// <summary>Whether this node can create block devices.</summary>
     public bool HasDevices => host.HasDevices;
@@ -53,6 +57,8 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     /// <returns>The metadata by which it has decided.</returns>
     public ClusterState Resume(CancellationToken ending)
     {
+        _ending = ending;
+
         // No link may be left that would lead to the new device of another volume.
         foreach (string name in host.Run.Volumes())
         {
@@ -121,7 +127,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     /// <exception cref="CommandException">The volume cannot be attached; nothing was changed.</exception>
     public Task<AttachmentReport> AttachAsync(
         PeerAttachRequest request, CancellationToken cancellationToken) =>
-        _changes.RunAsync(async () =>
+        _changes.RunAsync(request.Volume, async () =>
         {
             if (request.IsShare || Find(request.Volume) is { Loss: null })
             {
@@ -168,11 +174,12 @@ internal sealed partial class NodeVolumes(VolumeServices host)
 
     /// <summary>Detaches a volume; does nothing if it is not attached here.</summary>
     /// <param name="request">The volume, and whether to use force.</param>
-    public Task DetachAsync(PeerDetachRequest request) => _changes.RunAsync(async () =>
+    public Task DetachAsync(PeerDetachRequest request) => _changes.RunAsync(request.Volume, async () =>
     {
         if (Find(request.Volume) is { } there &&
             (!request.IsOnlyTemporary || there.IsAs(new PeerAttachRequest { Volume = request.Volume })))
         {
+            AttachmentRules.RequireNoService(host.Metadata.State.Volume(request.Volume));
             await CheckSharingAsync(request);
 
             // Until the metadata has the end, a turn that arrives must not attach the volume again.
@@ -252,20 +259,24 @@ internal sealed partial class NodeVolumes(VolumeServices host)
         ServedVolume[] all = All;
         AttachmentReport[] reports = await Task.WhenAll(all.Select(one => one.ReportAsync()));
         return [.. all.Zip(reports, static (one, report) => new HeldVolume(
-            one.Name, one is { IsServed: true, Loss: null },
+            one.Name, one is { IsServed: true, Loss: null } && report.HookProblem is null,
             [.. report.Places.Where(place => place.Stage == ReplicaStage.InSync)
                 .Select(place => place.Place)])
         {
             // A writer that serves before the volume does has frontends that failed, or that lack a quorum.
-            IsStuck = !one.IsServed && !report.IsResuming &&
-                report.Stage is PrimaryStage.Claiming or PrimaryStage.Failed or PrimaryStage.Serving
+            IsStuck = report.HookProblem is not null || (!one.IsServed && !report.IsResuming &&
+                report.Stage is PrimaryStage.Claiming or PrimaryStage.Failed or PrimaryStage.Serving)
                 ? true : null,
         })];
     }
 
     /// <summary>Stops serving at shutdown; devices wait for the next daemon.</summary>
-    public Task LeaveAsync() =>
-        _changes.RunAsync(() => Task.WhenAll(All.Select(one => one.LeaveAsync())));
+    public async Task LeaveAsync()
+    {
+        await _changes.DrainAsync();
+        await Task.WhenAll(All.Select(one => _changes.RunAsync(
+            one.Name, () => Find(one.Name) == one ? one.LeaveAsync() : Task.CompletedTask)));
+    }
 
     /// <summary>An attachment, by its volume's name and ID.</summary>
     /// <exception cref="CommandException">The volume is not attached here.</exception>
@@ -273,7 +284,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
         ? found : throw new CommandException(ExitCode.Busy,
             $"volume {volume} has left its host", "try again");
 
-    private ServedVolume? Find(string volume)
+    public ServedVolume? Find(string volume)
     {
         lock (_lock)
         {
@@ -369,6 +380,10 @@ internal sealed partial class NodeVolumes(VolumeServices host)
         {
             Forget(attachment);
         }
+
+        // A detach may have crossed the start of a service, and then the metadata has refused it.
+        await _changes.RunAsync(attachment.Name, () => Task.CompletedTask);
+        await Polling.WhileAsync(() => RetakeAsync(attachment), s_lookPause, host.Time, _ending);
     }
 
     private void Forget(ServedVolume attachment)
@@ -379,7 +394,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
             {
                 _ = _attached.Remove(attachment.Name);
                 _ended[attachment.Name] = (attachment.Id, attachment.LastEpoch);
-                if (attachment is { Loss: { } why, HasNvmeHost: false })
+                if (attachment is { Loss: { } why, HasNvmeHost: false, HasLeftInOrder: false })
                 {
                     _lost[attachment.Id] = why;
                 }

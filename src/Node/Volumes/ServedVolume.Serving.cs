@@ -4,7 +4,6 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Uring;
-using Ublk.Wire;
 
 namespace Ublk.Node.Volumes;
 
@@ -16,6 +15,11 @@ internal sealed partial class ServedVolume
     private static readonly TimeSpan s_attemptPause = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan s_askLimit = TimeSpan.FromMilliseconds(300);
     private static readonly TimeSpan s_releasePause = TimeSpan.FromMilliseconds(150);
+
+    private long _startFailedAt;
+    private bool _mayRetry;
+
+    private IsolationWatch Isolation => field ??= new(_host, _local, _isResumed);
 
     private async Task ServeAsync(CancellationToken cancellationToken)
     {
@@ -46,7 +50,9 @@ internal sealed partial class ServedVolume
             return;
         }
 
-        await StartFrontendsAsync(_local.Target!);
+        await DropIfOldAsync(_local.Target!);
+        await _local.OpenAsync(_local.Target!);
+        await StartFrontendsAsync();
         _attachment.Tell(EventKinds.Attached,
             $"volume {Name} is attached in epoch {_local.Target!.Epoch}{_frontends.Describe()}");
         _following = FollowAsync();
@@ -55,12 +61,17 @@ internal sealed partial class ServedVolume
     // This attach is never undone, because that would take the volume from its NVMe host.
     private async Task InheritHostAsync()
     {
-        // The read tells the former writer at once. If that releases the volume first, no lease must expire.
-        _ = await AskAsync();
-        await Task.Delay(s_releasePause, _host.Time);
+        await AwaitReleaseAsync();
         _following = ResumeServingAsync();
         _ = await Polling.AskAsync(
             () => IsServed || _following.IsCompleted, isOver => !isOver, s_serveLimit, _host.Time);
+    }
+
+    // The read tells the former writer at once. If that releases the volume first, no lease must expire.
+    private async Task AwaitReleaseAsync()
+    {
+        _ = await AskAsync();
+        await Task.Delay(s_releasePause, _host.Time);
     }
 
     private async Task<bool> IsReadyAsync(ClusterVolumeTarget writer) =>
@@ -82,7 +93,7 @@ internal sealed partial class ServedVolume
             throw AttachmentRules.Refusal(answer);
         }
 
-        // The kernel reads the partition table before a new device is ready, and that takes a turn.
+        // The start of a new device waits for its partition table, and reading that takes a turn.
         await _handover.StandByAsync();
         _standbyStart = StartFrontendsAsync();
         _following = FollowAsync();
@@ -108,90 +119,104 @@ internal sealed partial class ServedVolume
 
     private async Task ResumeServingAsync()
     {
-        CancellationToken ending = _ending.Token;
         try
         {
-            Task<ClusterState> asked = AskAsync();
-            if (_local.Target is null)
-            {
-                await _local.BeginAsync();
-            }
-
-            ClusterVolumeTarget volume = _local.Target!;
-            while (!await IsReadyAsync(volume))
-            {
-                if ((_local.Loss ?? _attachment.LossIn(_host.Metadata.State)) is { } why)
-                {
-                    await EndLostAsync(why);
-                    return;
-                }
-
-                if (_host.Metadata.State.Volume(Name)?.IsStandbyNode(_host.Node.Value) == true)
-                {
-                    await ResumeStandbyAsync();
-                    return;
-                }
-
-                await _follower.AllowAsync(volume, _host.Metadata.State);
-                await Task.WhenAny(volume.Served, Task.Delay(s_attemptPause, _host.Time, ending));
-                ending.ThrowIfCancellationRequested();
-            }
-
-            if (_attachment.LossIn(await asked) is { } taken)
-            {
-                await EndLostAsync(taken);
-                return;
-            }
-
-            await StartFrontendsAsync(volume);
-            _attachment.RecordResumption($"in epoch {volume.Epoch}{_frontends.Describe()}");
+            _ = await TryStartAsync(ClaimAsync);
         }
-        catch (OperationCanceledException) when (ending.IsCancellationRequested)
+        catch (OperationCanceledException) when (_ending.IsCancellationRequested)
         {
             return;
-        }
-        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
-        {
-            _hasStartFailed = true;
-            _attachment.Tell(EventKinds.ResumeFailed,
-                $"volume {Name} is served, but its device or NBD export did not start: " +
-                $"{failure.Message}; detach it and attach it again: qublk volume detach {Name} --force");
         }
 
         await FollowAsync();
     }
 
+    // Returns when the volume is served or lost, or when this node has become its standby.
+    private async Task ClaimAsync()
+    {
+        if (_attachment.IsRecorded && _attachment.Reason is null && _local.Target is null && _nvme is null)
+        {
+            await AwaitReleaseAsync();
+        }
+
+        Task<ClusterState> asked = AskAsync();
+        if (_local.Target is null)
+        {
+            await _local.BeginAsync();
+        }
+
+        ClusterVolumeTarget volume = _local.Target!;
+        while (!await IsReadyAsync(volume))
+        {
+            ClusterState state = _host.Metadata.State;
+            if ((_attachment.Loss ??= _local.Loss ?? await LossInAsync(state)) is not null)
+            {
+                return;
+            }
+
+            if (state.Volume(Name)?.IsStandbyNode(_host.Node.Value) == true)
+            {
+                await StandByAsync();
+                return;
+            }
+
+            await _follower.AllowAsync(volume, state);
+            await Task.WhenAny(volume.Served, Task.Delay(s_attemptPause, _host.Time, _ending.Token));
+            _ending.Token.ThrowIfCancellationRequested();
+        }
+
+        if ((_attachment.Loss ??= _attachment.LossIn(await asked)) is null)
+        {
+            await DropIfOldAsync(volume);
+            await _local.OpenAsync(volume);
+            await ResumeFrontendsAsync();
+        }
+    }
+
+    private async Task ResumeFrontendsAsync()
+    {
+        _mayRetry = true;
+        await StartFrontendsAsync();
+        _attachment.RecordResumption($"in epoch {_local.Target?.Epoch}{_frontends.Describe()}");
+    }
+
     private async Task ResumeStandbyAsync()
     {
-        if (await TryAsync(_handover.StandByAsync))
-        {
-            _standbyStart = TryAsync(StartAsync);
-        }
-
+        await StandByAsync();
         await FollowAsync();
+    }
 
-        async Task StartAsync()
+    private async Task StandByAsync()
+    {
+        if (await TryStartAsync(_handover.StandByAsync))
         {
-            await StartFrontendsAsync();
-            _attachment.Tell(
-                EventKinds.Resumed, $"volume {Name} is shared with this node again{_frontends.Describe()}");
+            _standbyStart = TryStartAsync(async () =>
+            {
+                await StartFrontendsAsync();
+                _attachment.Tell(EventKinds.Resumed,
+                    $"volume {Name} is shared with this node again{_frontends.Describe()}");
+            });
         }
+    }
 
-        async Task<bool> TryAsync(Func<Task> step)
+    private async Task<bool> TryStartAsync(Func<Task> step)
+    {
+        try
         {
-            try
+            await step();
+            return true;
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+        {
+            if (_startProblem is null)
             {
-                await step();
-                return true;
-            }
-            catch (Exception failure) when (ExitCodes.Of(failure) is not null)
-            {
-                _hasStartFailed = true;
                 _attachment.Tell(EventKinds.ResumeFailed,
-                    $"volume {Name} is shared with this node, but its device or NBD " +
-                    $"export did not start: {failure.Message}; see 'qublk volume explain {Name}'");
-                return false;
+                    $"volume {Name} is attached here, but its device or NBD export did not start: " +
+                    $"{failure.Message}; see 'qublk volume explain {Name}'");
             }
+
+            (_startProblem, _startFailedAt) = (failure.Message, _host.Time.GetTimestamp());
+            return false;
         }
     }
 
@@ -200,18 +225,12 @@ internal sealed partial class ServedVolume
     private async Task<ClusterState> AskAsync() =>
         await _host.TryReadAsync(s_askLimit, _ending.Token) ?? _host.Metadata.State;
 
-    private async Task StartFrontendsAsync(ClusterVolumeTarget volume)
-    {
-        await DropIfOldAsync(volume);
-        await _local.OpenAsync(volume);
-        await StartFrontendsAsync();
-    }
-
     private async Task StartFrontendsAsync()
     {
         await _frontends.StartAsync(_local.Loop, _local.Limiter!, _local.Pool!);
-        (IsServed, _isHookDue) = (true, true);
-        StartHookIfDue(_host.Metadata.State);
+        (IsServed, _startProblem) = (true, null);
+        _users.Want();
+        StartHookIfDue();
     }
 
     // A device's users cache what they read. If another node has written since, resuming the device would
@@ -232,29 +251,28 @@ internal sealed partial class ServedVolume
         }
     }
 
-    // The operator's hook knows nothing of the drill volume, and must start no service for a benchmark.
-    private void StartHook()
+    // The hook may start a database, so it runs on the second node only when the first has left.
+    private void StartHookIfDue(bool wasStarted = false)
     {
-        if (DrillVolume.Is(_host.Metadata.State.Volume(Name)) ||
-            _request.Nbd == _host.Run.BenchSocketOf(Name))
+        VolumeRecord? volume = _host.Metadata.State.Volume(Name);
+        bool isAlone = volume?.Sharing is null && _attachment.Stage == TurnStage.Serving;
+        if (!_local.IsReleased && (isAlone || wasStarted || _host.Run.IsStarted(Name)))
         {
-            return;
+            _users.StartIfDue(volume);
         }
-
-        Background.Start(
-            $"start hook of volume {Name}",
-            _host.Hook.StartAsync(Name, _frontends.Device, _frontends.NbdUri, _frontends.VhostUser));
     }
 
-    // The hook may start a database, so it runs on the second node only when the first has left.
-    private void StartHookIfDue(ClusterState state)
+    private async Task<string?> LossInAsync(ClusterState state)
     {
-        bool isAlone = state.Volume(Name)?.Sharing is null && _attachment.Stage == TurnStage.Serving;
-        if (_isHookDue && !_local.IsReleased && (isAlone || _host.Run.IsStarted(Name)))
+        string? loss = _attachment.LossIn(state);
+        bool hasUsers = IsServed || (_isResumed && _host.Run.ServerOf(Name) is not null);
+        if (loss is null && hasUsers && !_local.IsReleased)
         {
-            _isHookDue = false;
-            StartHook();
+            loss = await Isolation.LookAsync(state, state.Volume(Name), _ending.Token);
+            IsAbandoned = loss is not null;
         }
+
+        return loss;
     }
 
     private async Task FollowAsync()
@@ -265,7 +283,7 @@ internal sealed partial class ServedVolume
             while (!ending.IsCancellationRequested)
             {
                 ClusterState state = _host.Metadata.State;
-                if (_attachment.LossIn(state) is { } why)
+                if (await LossInAsync(state) is { } why)
                 {
                     await EndLostAsync(why);
                     return;
@@ -301,6 +319,12 @@ internal sealed partial class ServedVolume
         try
         {
             await _frontends.ReapDeviceAsync();
+            if (_mayRetry && _startProblem is not null && !_local.IsReleased &&
+                _host.Time.GetElapsedTime(_startFailedAt) >= s_restPause)
+            {
+                _ = await TryStartAsync(ResumeFrontendsAsync);
+            }
+
             if (state.Volume(Name) is { } volume)
             {
                 await _local.LimitAsync(volume.Policies.Limits);
@@ -310,8 +334,9 @@ internal sealed partial class ServedVolume
                 }
 
                 turn = await _handover.TakeTurnsAsync(volume);
-                StartHookIfDue(state);
-                isPending = turn is { IsCompleted: true } || await _follower.ReconcileAsync(volume, state);
+                StartHookIfDue();
+                isPending = turn is { IsCompleted: true } ||
+                    await _follower.ReconcileAsync(volume, state) || Isolation.IsAlert;
             }
         }
         catch (Exception failure) when (
@@ -327,7 +352,12 @@ internal sealed partial class ServedVolume
     private async Task EndLostAsync(string why)
     {
         _nvme?.OnLost(why);
-        if (_nvme is null)
+        HasLeftInOrder = !IsAbandoned && _host.Metadata.State.ServiceOf(Name) is { HasLeftInOrder: true };
+        if (HasLeftInOrder)
+        {
+            _attachment.Tell(EventKinds.Detached, $"volume {Name} has left this node with its service");
+        }
+        else if (_nvme is null)
         {
             _attachment.Tell(EventKinds.Lost, $"{why}; its device here fails every request, and is removed");
         }

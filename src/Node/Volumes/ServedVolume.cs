@@ -6,6 +6,7 @@ using Ublk.Node.Volumes.Nvme;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Snapshots;
+using Ublk.Wire;
 using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Volumes;
@@ -28,12 +29,12 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
     private readonly LocalWriter _local;
     private readonly ConfigurationFollower _follower;
     private readonly VolumeHandover _handover;
+    private readonly VolumeUsers _users;
     private Task _following = Task.CompletedTask;
     private Task _standbyStart = Task.CompletedTask;
     private long _filledBytes;
     private bool _isResumed;
-    private bool _hasStartFailed;
-    private bool _isHookDue;
+    private string? _startProblem;
 
     private ServedVolume(VolumeServices host, PeerAttachRequest peerRequest, string id)
     {
@@ -44,6 +45,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
         _frontends = new VolumeFrontends(host, peerRequest, _nvme);
         _follower = new ConfigurationFollower(host, _attachment, _local, _frontends);
         _handover = new VolumeHandover(host, _attachment, _local);
+        _users = new VolumeUsers(host, peerRequest, _frontends);
         Scrubber = new VolumeScrubber(host, _attachment, _local);
     }
 
@@ -77,6 +79,14 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
     /// <exception cref="CommandException">It has none now.</exception>
     public ClusterVolumeTarget Writer => _local.Target ?? throw new CommandException(
         ExitCode.Busy, $"volume {Name} is not served now", $"see 'qublk volume explain {Name}'");
+
+    /// <summary>Whether it has ended because this node was cut off. It may still be this node's.</summary>
+    public bool IsAbandoned { get; private set; }
+
+    /// <summary>Whether it has ended because its service was moved or stopped in order.</summary>
+    public bool HasLeftInOrder { get; private set; }
+
+    public Task<TimeSpan> LeaseLeftAsync() => _local.LeaseLeftAsync();
 
     public Task<StreamPoint> PositionAsync(bool holds) => Writer.PositionAsync(holds);
 
@@ -197,7 +207,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
             : WriterReport.NotBegun(Name, _attachment.Epochs.First);
 
         // A new device may be waiting for a lost quorum, which is diagnosed only for a serving writer.
-        bool areFrontendsStarting = !IsServed && !_hasStartFailed && !report.LacksLease;
+        bool areFrontendsStarting = !IsServed && _startProblem is null && !report.LacksLease;
         return report with
         {
             Stage = report.Stage switch
@@ -206,7 +216,8 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
                 PrimaryStage.Serving when areFrontendsStarting => PrimaryStage.Starting,
                 var stage => stage,
             },
-            Problem = _attachment.Loss ?? report.Problem ?? _frontends.DeviceEnd?.Reason,
+            Problem = _attachment.Loss ?? report.Problem ?? _frontends.DeviceEnd?.Reason ?? _startProblem,
+            HookProblem = _users.Problem,
             Device = _frontends.Device,
             DeviceSizeBytes = _frontends.StuckDeviceBytes,
             Nbd = _frontends.NbdUri,
@@ -248,11 +259,10 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
     public async Task DetachAsync(PeerDetachRequest peerRequest)
     {
         // The hook stops the volume's users first. If other users block the detach, it starts them again.
-        bool wasHookDue = _isHookDue;
-        _isHookDue = false;
-        await _host.Hook.StopAsync(Name);
+        bool wasStarted = _host.Run.IsStarted(Name);
         try
         {
+            await _users.StopAsync(peerRequest.IsForced);
             if (peerRequest is { IsUnshare: true, IsForced: false })
             {
                 await _frontends.StopWhenClosedAsync();
@@ -260,17 +270,15 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
 
             await EndAsync(peerRequest.IsForced);
         }
-        catch
+        catch when (IsServed)
         {
-            _isHookDue = wasHookDue;
-            if (!wasHookDue)
-            {
-                StartHook();
-            }
-
+            _users.Want();
+            StartHookIfDue(wasStarted);
             throw;
         }
 
+        // A stop that has failed on a busy mount can clean up now that the device is gone.
+        Background.Start($"stop hook of volume {Name}", _host.Hook.StopAsync(Name));
         await EndFollowingAsync();
         _host.Run.ForgetServer(Name); // A turn may have begun or ended meanwhile.
         await _attachment.GiveUpAsync(peerRequest.IsUnshare);

@@ -91,11 +91,14 @@ internal sealed class VolumeFrontends(
         }
     }
 
-    /// <summary>Starts the frontends; takes over a device left by an earlier daemon.</summary>
+    /// <summary>
+    /// Starts the frontends; takes over a device left by an earlier daemon. After a failure, another call
+    /// starts the rest.
+    /// </summary>
     public Task StartAsync(Loop loop, IBlockTarget target, PayloadPool pool) => _ends.RunAsync(async () =>
     {
         host.Run.Create();
-        if (Address() is { } address)
+        if (_nbd is null && Address() is { } address)
         {
             var export = new NbdExport(request.Volume, request.Volume, target, NbdService.TargetRequests);
             var offer = new NbdOffer { Address = address, Name = request.Volume, Tls = TlsOf(request) };
@@ -105,12 +108,12 @@ internal sealed class VolumeFrontends(
                 text => VolumeLog.Said(host.Log, LogLevel.Information, request.Volume, "nbd-client", text));
         }
 
-        if (request.IsDevice)
+        if (request.IsDevice && _device is null)
         {
             await StartDeviceAsync(loop, _nbd?.ShareTarget() ?? target, pool);
         }
 
-        if (VhostUserPathOf(request) is { } path)
+        if (_guest is null && VhostUserPathOf(request) is { } path)
         {
             string serial = host.Metadata.State.Volume(request.Volume) is { } volume
                 ? SerialNumbers.Of(volume) : request.Volume;
@@ -136,6 +139,8 @@ internal sealed class VolumeFrontends(
     /// <summary>Removes the record and link of a left device that no longer exists.</summary>
     public void ForgetDeadDevice()
     {
+        (DeviceOf(isNbd: false) as UblkVolumeDevice)?.DropUnfinished();
+
         // A daemon that cannot open the driver leaves an existing device to one that can.
         if (host.Run.DeviceOf(request.Volume) is { } left &&
             !(DeviceOf(left.IsNbd)?.Exists(left.Number) ?? File.Exists(left.Path)))

@@ -13,12 +13,14 @@ namespace Ublk.Node.Volumes;
 internal sealed class VolumeHook(
     string? program, VolumeRunDirectory run, RecentEvents events, ILogger log, TimeProvider time)
 {
-    /// <summary>After 60 s, the hook and its child processes are killed.</summary>
-    public static readonly TimeSpan Limit = TimeSpan.FromSeconds(60);
+    /// <summary>
+    /// After this time, the hook and its child processes are killed. By default, systemd gives a unit 90 s.
+    /// </summary>
+    public static readonly TimeSpan Limit = TimeSpan.FromSeconds(100);
 
     private const int MaxSaid = 400;
 
-    // Runs of the hook never overlap, so a stop cannot overtake a start, or the reverse.
+    // Runs for one volume never overlap, so a stop cannot overtake a start, or the reverse.
     private readonly SerialQueue _turns = new();
 
     /// <summary>Whether the operator has set a program.</summary>
@@ -28,38 +30,39 @@ internal sealed class VolumeHook(
     /// <param name="device">Path of its device; null for none.</param>
     /// <param name="nbd">URI of its NBD export; null for none.</param>
     /// <param name="guest">Path of its vhost-user socket; null for none.</param>
-    public Task StartAsync(string volume, string? device, string? nbd, string? guest = null)
-    {
-        if (program is null || (device ?? nbd ?? guest) is null)
+    /// <returns>What went wrong; null for nothing.</returns>
+    public Task<string?> StartAsync(string volume, string? device, string? nbd, string? guest) =>
+        _turns.RunAsync(volume, async () =>
         {
-            return Task.CompletedTask;
-        }
-
-        return _turns.RunAsync(async () =>
-        {
-            run.KeepStarted(volume);
-            _ = await CallAsync("start", volume, device, nbd, Limit, guest);
-        });
-    }
-
-    /// <summary>Runs the stop hook for a volume that is lost or about to be detached.</summary>
-    /// <param name="volume">Its name; ignored if the start hook was not run.</param>
-    public Task StopAsync(string volume)
-    {
-        if (program is null)
-        {
-            return Task.CompletedTask;
-        }
-
-        return _turns.RunAsync(async () =>
-        {
-            if (run.IsStarted(volume))
+            if (program is null || (device ?? nbd ?? guest) is null)
             {
-                _ = await CallAsync("stop", volume, null, null, Limit);
-                run.ForgetStarted(volume);
+                return null;
             }
+
+            run.KeepStarted(volume, device);
+            return await CallAsync("start", volume, device, nbd, Limit, guest);
         });
-    }
+
+    /// <summary>Runs the stop hook, if the start hook was run.</summary>
+    /// <param name="isGone">
+    /// Whether the volume has left. If not, it counts as started after a failure.
+    /// </param>
+    /// <returns>What went wrong; null for nothing.</returns>
+    public Task<string?> StopAsync(string volume, bool isGone = true) => _turns.RunAsync(volume, async () =>
+    {
+        if (program is null || !run.IsStarted(volume))
+        {
+            return null;
+        }
+
+        string? problem = await CallAsync("stop", volume, run.StartedDeviceOf(volume), null, Limit);
+        if (problem is null || isGone)
+        {
+            run.ForgetStarted(volume);
+        }
+
+        return problem;
+    });
 
     /// <summary>Runs the hook now, also beside a start or a stop.</summary>
     /// <returns>What went wrong; null for nothing.</returns>

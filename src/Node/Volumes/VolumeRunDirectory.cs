@@ -72,7 +72,35 @@ internal sealed class VolumeRunDirectory(string root)
         }
 
         DeviceLink.Make(LinkOf(volume), device.Path);
+        File.Delete(NewDevicePath(volume));
     }
+
+    /// <summary>Records the ublk device that is being started for a volume.</summary>
+    public void KeepNewDevice(string volume, int number) =>
+        WholeFile.Write(NewDevicePath(volume), new DeviceNumber(number, IsNbd: false).ToString());
+
+    /// <summary>Forgets a volume's new device. Returns it, unless it has another record.</summary>
+    public int? TakeNewDevice(string volume)
+    {
+        if (!File.Exists(NewDevicePath(volume)))
+        {
+            return null;
+        }
+
+        int? number = DeviceNumber.Parse(File.ReadAllText(NewDevicePath(volume)))?.Number;
+        File.Delete(NewDevicePath(volume));
+        return number is null || _devices.IsRecorded(number.Value) ? null : number;
+    }
+
+    /// <summary>
+    /// Changes whenever the users of a volume lose it, but not at a restart of the daemon. Null while this
+    /// host does not have the volume.
+    /// </summary>
+    public string? AttachmentTagOf(string volume) => !File.Exists(ServerPath(volume)) ? null
+        : $"{volume}:{DeviceRecords.SequenceOf(LinkedDeviceOf(volume) ?? "none")}";
+
+    /// <summary>The path to which a volume's link leads; null if there is no link.</summary>
+    public string? LinkedDeviceOf(string volume) => new FileInfo(LinkOf(volume)).LinkTarget;
 
     /// <summary>
     /// Records that a volume's device sends no flushes, so that writes must be durable as long as it exists.
@@ -167,11 +195,14 @@ internal sealed class VolumeRunDirectory(string root)
     }
 
     /// <summary>Records that a volume's start hook is run (<see cref="VolumeHook"/>).</summary>
-    public void KeepStarted(string volume)
+    public void KeepStarted(string volume, string? device)
     {
         Create();
-        WholeFile.Write(StartedPath(volume), "");
+        WholeFile.Write(StartedPath(volume), device ?? "");
     }
+
+    /// <summary>The device that the start hook was given; empty for none.</summary>
+    public string StartedDeviceOf(string volume) => File.ReadAllText(StartedPath(volume));
 
     /// <summary>Whether a volume's start hook was run, and its stop hook was not.</summary>
     public bool IsStarted(string volume) => File.Exists(StartedPath(volume));
@@ -215,6 +246,8 @@ internal sealed class VolumeRunDirectory(string root)
     private string ExclusionPath(string volume) => Path.Combine(_path, $"{volume}.exclusion");
 
     private string DevicePath(string volume) => _devices.OfVolume(volume);
+
+    private string NewDevicePath(string volume) => Path.Combine(_path, $"{volume}.new-number");
 
     private string WriteThroughPath(string volume) => Path.Combine(_path, $"{volume}.write-through");
 

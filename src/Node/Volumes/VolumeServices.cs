@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Ublk;
@@ -50,6 +51,8 @@ internal sealed record VolumeServices
 
     /// <summary>How long a short write may wait before it is sent to a spare replica.</summary>
     public required TimeSpan BatchDelay { get; init; }
+
+    public required ControlOptions Control { get; init; }
 
     /// <summary>The operator's hook program.</summary>
     public required VolumeHook Hook { get; init; }

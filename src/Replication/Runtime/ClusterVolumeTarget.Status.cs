@@ -17,6 +17,10 @@ public sealed partial class ClusterVolumeTarget
     /// <summary>Whether the lease allows reads; false after half a second without one.</summary>
     public bool HasLease => Now - _hadLeaseAt < NoticesLeaseNs;
 
+    /// <summary>For how long no other writer can serve the volume, unless this one releases it.</summary>
+    public TimeSpan LeaseLeft => !IsLeased ? TimeSpan.Zero
+        : TimeSpan.FromMilliseconds(Math.Min((Volume!.Replicas.LeaseUntil - Now) / 1e6, _options.LeaseMs));
+
     /// <summary>The status of each replica, ordered by place.</summary>
     public IReadOnlyList<VolumePlaceStatus> Status()
     {

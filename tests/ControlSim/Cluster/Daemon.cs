@@ -7,6 +7,7 @@ using Ublk.Node;
 using Ublk.Node.Admin;
 using Ublk.Node.Hosting;
 using Ublk.Node.Peers;
+using Ublk.Node.Services;
 using Ublk.Node.Volumes;
 
 namespace Ublk.ControlSim;
@@ -18,8 +19,9 @@ internal sealed class Daemon : IClusterHost, IClusterNode
     private const int StopMs = 60_000;
 
     private readonly TaskCompletionSource _started = new(), _died = new();
-    private readonly Action _endLoops;
+    private readonly Func<Task> _stopAsync;
     private readonly Task _loops;
+    private long _loopsEndMs;
     private string _tracedNotes = "";
 
     public Daemon(Host host)
@@ -38,8 +40,14 @@ internal sealed class Daemon : IClusterHost, IClusterNode
         Volumes = new ModelVolumes(this);
         Storage = new ModelStorage(this);
         var ending = new CancellationTokenSource();
-        _endLoops = ending.Cancel;
-        _loops = new ClusterServices(this, Routes, ending.Token).RunAsync();
+        var services = new ClusterServices(this, Routes, ending.Token);
+        _stopAsync = async () =>
+        {
+            await services.LeaveAsync();
+            _loopsEndMs = World.NowMs;
+            Time.After(0, ending.Cancel);
+        };
+        _loops = services.RunAsync();
         World.Watch(_loops);
     }
 
@@ -111,6 +119,8 @@ internal sealed class Daemon : IClusterHost, IClusterNode
 
     public NodeWork Work { get; } = new();
 
+    public IServiceManager ServiceManager => Host.Services;
+
     INodeStorage IClusterNode.Storage => Storage;
 
     public void Start()
@@ -150,7 +160,7 @@ internal sealed class Daemon : IClusterHost, IClusterNode
         if (StopBeganMs is null)
         {
             StopBeganMs = World.NowMs;
-            Time.After(0, _endLoops);
+            Time.After(0, () => World.Watch(_stopAsync()));
         }
 
         Task late = Time.DelayAsync(StopMs);
@@ -162,7 +172,7 @@ internal sealed class Daemon : IClusterHost, IClusterNode
 
         if (first == _loops)
         {
-            World.Check<FailoverCheck>().OnStopped(this, StopBeganMs.Value);
+            World.Check<FailoverCheck>().OnStopped(this, _loopsEndMs);
             await World.Time.DelayAsync(World.Random.Next(10, 300));
         }
     }
@@ -206,6 +216,8 @@ internal sealed class Daemon : IClusterHost, IClusterNode
         Start();
         Cluster.Stir();
     }
+
+    public IServedVolume? FindServed(string volume) => Volumes.Find(volume)?.Served;
 
     public IServedVolume Served(string volume, string id) =>
         Volumes.Find(volume) is { } found && found.Id == id

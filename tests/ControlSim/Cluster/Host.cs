@@ -31,6 +31,8 @@ internal sealed class Host
 
     public Daemon? Daemon { get; private set; }
 
+    public ModelServices Services => field ??= new(this);
+
     public bool IsCutOff { get; set; }
 
     /// <summary>The hosts to which its link is broken, in both directions.</summary>

@@ -39,6 +39,11 @@ internal sealed class FailoverCheck : Check
 
     /// <summary>Whether the cluster must take a volume from its lost host without an operator.</summary>
     public static bool IsDue(Cluster cluster, VolumeRecord volume) =>
+        cluster.State.Service(volume.Attachment?.Service ?? "") is { } service
+            ? service.VolumesIn(cluster.State).All(one => IsDueAlone(cluster, one))
+            : IsDueAlone(cluster, volume);
+
+    private static bool IsDueAlone(Cluster cluster, VolumeRecord volume) =>
         volume is { Attachment.IsTemporary: false, Failover: not FailoverPolicy.Manual, Sharing: null } &&
         cluster.HostOf(volume.Attachment.Node).IsLost && IsPauseShort(cluster.World, volume) &&
         cluster.State.Nodes.Any(node =>
@@ -122,6 +127,9 @@ internal sealed class FailoverCheck : Check
         ClusterCommand command) => command switch
     {
         FailOverVolumes many => many.Parts.SelectMany(FailoversIn),
+        PlaceService place => place.Parts
+            .Where(part => part.Reason?.EndsWith("silent", StringComparison.Ordinal) == true)
+            .SelectMany(FailoversIn),
         AttachVolume { Reason: not null } moved => [(moved, moved.Volume, moved.NowMs)],
         ReleaseVolume release => [(release, release.Volume, release.NowMs)],
         _ => [],

@@ -60,6 +60,12 @@ internal static partial class Adviser
             }),
             ["volume", "accept-loss", var volume, ..] when AreOthersLost(step, All("--keep")) =>
                 AcceptLossAsync(step, volume, new(All("--keep"), All("--is-off"))),
+            ["service", "move", var service, ..] =>
+                step.CallAsync(ServiceApi.MoveService.For(service), new(IsForced: isForced)),
+            ["service", "stop", var service, ..] =>
+                step.CallAsync(ServiceApi.StopService.For(service), new(IsForced: isForced)),
+            ["service", "start", var service] => step.CallAsync(ServiceApi.StartService.For(service), new()),
+            ["service", "resume", var service] => step.CallAsync(ServiceApi.ResumeService.For(service)),
             ["restart", _, "on", "node", var name, ..] =>
                 Fault.Stop.RunAsync(step.Cluster.Hosts.FindLast(host => host.Name == name)!.Disks[0], 500),
             ["job", "cancel", var job]

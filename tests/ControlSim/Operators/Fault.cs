@@ -134,7 +134,7 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
         return other;
     }
 
-    private static Fault Switch(string name, Action<ModelDisk, bool> set) => new(name, disk =>
+    public static Fault Switch(string name, Action<ModelDisk, bool> set) => new(name, disk =>
     {
         set(disk, true);
         return () => set(disk, false);

@@ -62,6 +62,12 @@ internal sealed record Profile(string Name, Verb[] Verbs)
         {
             OwnVerbs = LinkVerbs.All, Subject = "Links", LeastNodes = 4,
         },
+        new("services",
+            [.. VolumeVerbs.Attachments, .. VolumeVerbs.Volumes, .. NodeVerbs.All, .. ServiceVerbs.All])
+        {
+            OwnVerbs = ServiceVerbs.All, PrepareAsync = ServiceVerbs.CreateAsync,
+            Faults = ServiceVerbs.Faults, Subject = "Services", WitnessOneIn = 3,
+        },
     ];
 
     /// <summary>The mistakes in the edits of this name are searched for in its histories.</summary>

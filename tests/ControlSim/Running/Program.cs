@@ -49,7 +49,7 @@ internal sealed class Program(string[] args)
         .Where(one => one.GetMethod is { IsStatic: true } && one.PropertyType.IsSubclassOf(typeof(Endpoint)))
         .Select(one => (Endpoint)one.GetValue(null)!).Where(route => route.Method != "GET")
         .Select(route => route.Name).Append(SnapshotCheck.Expiry).Concat(MetadataCheck.Paths)
-        .Concat(FailoverCheck.Paths).Append(DrainCheck.Judged)
+        .Concat(FailoverCheck.Paths).Concat(ServiceCheck.Paths).Append(DrainCheck.Judged)
         .Union(
             Profile.All.SelectMany(one => one.Verbs.Concat(one.OwnVerbs)).Select(verb => verb.Name),
             StringComparer.Ordinal);

@@ -36,6 +36,13 @@ internal sealed class ModelServed(ModelAttachment attachment) : IServedVolume
 
     public Task<AttachmentReport> ReportAsync() => Task.FromResult(attachment.Report());
 
+    // The model's leases end the moment that another writer claims the replicas, so they are short.
+    public Task<TimeSpan> LeaseLeftAsync()
+    {
+        attachment.Writer?.Step();
+        return Task.FromResult(TimeSpan.FromMilliseconds(attachment.Writer is { HasLease: true } ? 100 : 0));
+    }
+
     public async Task<StreamPoint> PositionAsync(bool holds)
     {
         ModelWriter writer = await WriterAsync();

@@ -5,14 +5,14 @@ using Ublk.Wire.Ids;
 
 namespace Ublk.ControlSim;
 
-/// <summary>Stands for <see cref="NodeVolumes"/>: attaches and detaches, one request at a time.</summary>
+/// <summary>Stands for <see cref="NodeVolumes"/>: one attach or detach of a volume at a time.</summary>
 internal sealed class ModelVolumes(Daemon daemon)
 {
     private const int ServeMs = 30_000;
 
     private readonly SerialQueue _changes = new();
     private readonly Dictionary<string, ulong> _endedEpochs = new(StringComparer.Ordinal);
-    private string? _changing;
+    private readonly HashSet<string> _changing = new(StringComparer.Ordinal);
 
     public List<ModelAttachment> All { get; } = [];
 
@@ -60,7 +60,7 @@ internal sealed class ModelVolumes(Daemon daemon)
 
         foreach (VolumeRecord volume in daemon.Log.State.Volumes)
         {
-            if (volume.AttachmentOn(Node) is { } own && volume.Name != _changing &&
+            if (volume.AttachmentOn(Node) is { } own && !_changing.Contains(volume.Name) &&
                 (own.Nonce != daemon.Nonce || AttachmentRules.IsGiven(own, new(Node), daemon.Nonce)) &&
                 Find(volume.Name) is null && volume.Epoch > _endedEpochs.GetValueOrDefault(volume.Id))
             {
@@ -73,21 +73,23 @@ internal sealed class ModelVolumes(Daemon daemon)
     {
         _endedEpochs[attachment.Id] = attachment.Volume.Epoch;
         _ = All.Remove(attachment);
+        daemon.Host.Services.OnDetached(attachment.Name);
     }
 
-    private Task<T> InTurnAsync<T>(string volume, Func<Task<T>> change) => _changes.RunAsync(async () =>
-    {
-        _changing = volume;
-        try
+    private Task<T> InTurnAsync<T>(string volume, Func<Task<T>> change) =>
+        _changes.RunAsync(volume, async () =>
         {
-            return await change();
-        }
-        finally
-        {
-            _changing = null;
-            Follow();
-        }
-    });
+            _ = _changing.Add(volume);
+            try
+            {
+                return await change();
+            }
+            finally
+            {
+                _ = _changing.Remove(volume);
+                Follow();
+            }
+        });
 
     private ModelAttachment Begin(VolumeRecord volume, PeerAttachRequest request)
     {

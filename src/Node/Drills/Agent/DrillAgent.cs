@@ -133,8 +133,10 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
 
         var options = new LoadOptions(local.Name, local.Node, request.Request.Rate, OpenAsync);
         Volatile.Write(ref _heardNs, BootClock.NowNs);
-        _work = new Work(request.Drill, new DrillLoad(options, time), mount, nvme);
-        Background.Start("watch of a drill's load", CloseIfAbandonedAsync(_work));
+        AddressWatch? address = request.Service is { } service ? new(ServiceWatch.AddressOf(service)) : null;
+        Work work = _work = new Work(request.Drill, new DrillLoad(options, time), mount, nvme, address);
+        Background.Start("watch of a drill's load", Task.WhenAll(
+            CloseIfAbandonedAsync(work), address?.RunAsync(() => _work == work, time) ?? Task.CompletedTask));
     }
 
     private NvmeClient NvmeClientOf(PeerDrillRequest request) => new(
@@ -203,7 +205,7 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
         return observation with
         {
             Events = work.Load.Read(from, MostEvents), Count = work.Load.Count, Mount = work.Mount?.Proof,
-            Problem = _stopped == work.Drill ? Stopped : null,
+            Problem = _stopped == work.Drill ? Stopped : null, Address = work.Address?.Spans,
         };
     }
 
@@ -244,5 +246,6 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
         await DrillMount.RemoveAsync(run);
     }
 
-    private sealed record Work(string Drill, DrillLoad Load, DrillMount? Mount, NvmeClient? Nvme);
+    private sealed record Work(
+        string Drill, DrillLoad Load, DrillMount? Mount, NvmeClient? Nvme, AddressWatch? Address);
 }

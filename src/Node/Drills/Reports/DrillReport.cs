@@ -76,6 +76,9 @@ internal sealed record DrillReport
     /// <summary>What the scenario site has served; null if it has not come so far.</summary>
     public ServedPoint? Point { get; init; }
 
+    /// <summary>Null if the drill names no service, or no fault began.</summary>
+    public ServiceReport? Service { get; init; }
+
     public IReadOnlyList<LatencySlice> Latency { get; set; } = [];
 
     public IReadOnlyList<ReportNode> Nodes { get; set; } = [];
@@ -102,6 +105,16 @@ internal sealed record DrillReport
 /// <param name="ServeSeconds">From then until all clones were served.</param>
 internal sealed record ServedPoint(
     IReadOnlyList<string> Snapshots, DateTimeOffset At, double AgeSeconds, double ServeSeconds);
+
+/// <summary>A service during a drill.</summary>
+/// <param name="Port">Where the coordinator connected; null if any answer of the address counted.</param>
+/// <param name="IsUp">Whether it answered at the end.</param>
+/// <param name="OutageSeconds">The longest time without an answer.</param>
+/// <param name="OverlapSeconds">The longest time in which two hosts had the address.</param>
+/// <param name="Hosts">The nodes that had the address, in order.</param>
+internal sealed record ServiceReport(
+    string Name, string Address, int? Port, bool IsUp, double OutageSeconds, double OverlapSeconds,
+    IReadOnlyList<string> Hosts);
 
 /// <summary>A file that the signature covers.</summary>
 internal sealed record ReportFile(string Name, string Sha256);

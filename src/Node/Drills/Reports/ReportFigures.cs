@@ -33,6 +33,12 @@ internal static class ReportFigures
             yield return ("check", report.Parameters.Check ?? "");
         }
 
+        if (report.Service is { } service)
+        {
+            yield return ("outage", $"service {service.Name} did not answer at {service.Address} for " +
+                $"{service.OutageSeconds:F2} s; the address was on {string.Join(", then ", service.Hosts)}");
+        }
+
         if (report.RecoverySeconds is { } recovery)
         {
             yield return ("recovery",
@@ -64,7 +70,7 @@ internal static class ReportFigures
     private static IEnumerable<(string Name, double? Value)> NumbersOf(DrillReport report) =>
     [
         ("recovery, s", report.RecoverySeconds), ("longest stall, s", report.LongestStallSeconds),
-        ("resync, s", report.ResyncSeconds),
+        ("resync, s", report.ResyncSeconds), ("outage of the service, s", report.Service?.OutageSeconds),
         .. PhasesOf(report).SelectMany(one => ((string, double?)[])
         [
             ($"requests a second {one.Phase}", one.Load?.OperationsPerSecond),

@@ -16,6 +16,8 @@ internal static class ClusterSamples
         .Concat(observed.ExpiringAccesses.DistinctBy(access => access.Name, StringComparer.Ordinal).Select(
             access => new Sample(
                 MetricCatalog.AccessExpiry, [access.Name], access.ExpiresAt.ToUnixTimeSeconds())))
+        .Concat(observed.Services.Select(service => new Sample(
+            MetricCatalog.ServiceState, [service.Name, service.Node ?? "", ValueWords.Of(service.State)], 1)))
         .Concat(observed.State.Volumes.SelectMany(
             volume => Of(observed.FactsOf(volume)).Concat(OfPolicies(volume))));
 

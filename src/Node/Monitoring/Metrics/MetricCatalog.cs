@@ -125,6 +125,10 @@ internal static class MetricCatalog
         "qublk_backup_last_success_timestamp_seconds", Gauge,
         "The point in time of the last good backup; 0 if a schedule has made none.", "volume");
 
+    public static Metric ServiceState { get; } = new(
+        "qublk_service_state", Gauge, "1 for the state that a service is in, and for its host.",
+        "service", "node", "state");
+
     public static Metric StandbyAge { get; } = new(
         "qublk_standby_age_seconds", Gauge,
         "The age of a standby's newest recovery point; absent while it has none.", "volume");
@@ -177,7 +181,7 @@ internal static class MetricCatalog
         Finding, SpareReplicas, Stage, MissingBytes, NodeReachable, BackupSuccess, ExcludedReplicas, Witness,
         NvmePath, AccessExpiry,
         VolumeInfo, VolumeLabel, WantedReplicas, Limit, Snapshots, SnapshotBytes, SnapshotTime, StandbyAge,
-        ScheduledSnapshotTime,
+        ScheduledSnapshotTime, ServiceState,
     ];
 
     public static IReadOnlyList<Metric> All { get; } = [.. OfNode, .. OfCluster];

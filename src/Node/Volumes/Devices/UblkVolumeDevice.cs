@@ -36,8 +36,15 @@ internal sealed class UblkVolumeDevice(IUblkDriver driver, VolumeServices host, 
         _sizeBytes = left is null ? target.SizeBytes : UblkSupport.SizeOf(driver, left.Value);
         _device = left is not null
             ? await UblkDevice.RecoverAsync(driver, left.Value, loop, target, pool, Shape, _counters, time)
-            : await UblkDevice.CreateAsync(driver, loop, target, pool, Shape, _counters, time);
+            : await UblkDevice.CreateAsync(
+                driver, loop, target, pool, Shape with { Start = StartNewAsync }, _counters, time);
         return new DeviceNumber(_device.Id, IsNbd: false);
+
+        Task<int> StartNewAsync(int number)
+        {
+            host.Run.KeepNewDevice(volume, number);
+            return UblkStart.RunAsync(driver, number, time);
+        }
     }
 
     public async Task<long?> GrowAsync(long sizeBytes)
@@ -90,8 +97,42 @@ internal sealed class UblkVolumeDevice(IUblkDriver driver, VolumeServices host, 
     {
         if (Exists(number))
         {
-            UblkSupport.Stop(driver, number, force: true);
-            _ = UblkSupport.Delete(driver, number);
+            Remove(number);
         }
+    }
+
+    /// <summary>Removes the device that an earlier daemon was starting when it died.</summary>
+    public void DropUnfinished()
+    {
+        if (host.Run.TakeNewDevice(volume) is not { } number ||
+            driver.GetInfo(number, out UblkDeviceInfo info) < 0 || info.ServerFlags != UblkDeviceOptions.Mark)
+        {
+            return;
+        }
+
+        // Each command for such a device would hang, and a deletion would block the whole driver.
+        if (info.State == UblkDeviceState.Live)
+        {
+            VolumeLog.Warned(host.Log, volume,
+                "the last daemon died while the kernel read the partitions of " +
+                $"{KernelUblkDriver.BlockPath(number)}, which hangs until the host is rebooted; the volume " +
+                "gets another device");
+            return;
+        }
+
+        try
+        {
+            Remove(number);
+        }
+        catch (UblkException failure)
+        {
+            VolumeLog.Warned(host.Log, volume, failure.Message);
+        }
+    }
+
+    private void Remove(int number)
+    {
+        UblkSupport.Stop(driver, number, force: true);
+        _ = UblkSupport.Delete(driver, number);
     }
 }

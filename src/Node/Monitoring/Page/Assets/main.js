@@ -6,6 +6,7 @@ import { healthView } from './health.js';
 import { drillsView, eventsView, requestsView } from './history.js';
 import { capacityView, nodeCounts, nodesView } from './nodes.js';
 import { nearest, plotsView, windowOf } from './plots.js';
+import { servicesView } from './services.js';
 import { firstRows, mostRows, orders, volumeCounts, volumesView } from './volumes.js';
 
 const byId = id => document.getElementById(id);
@@ -72,6 +73,8 @@ function showOverview() {
     show(byId('capacity'), capacityView(feeds.cluster.data));
     show(byId('node-counts'), nodeCounts(cluster));
     show(byId('node-list'), nodesView(cluster, answer, view));
+    byId('services').hidden = byId('services-link').hidden = !cluster.services;
+    show(byId('service-list'), servicesView(cluster.services ?? []));
   }
 }
 

@@ -1,0 +1,101 @@
+using System.Net.Sockets;
+using System.Runtime.InteropServices;
+using Ublk.Common;
+
+namespace Ublk.Node.Services;
+
+/// <summary>
+/// The program of a service's address unit. It has the capabilities that the daemon lacks, and outlasts it.
+/// It gives the address no longer a lifetime than the daemon's lease has, so the kernel removes the address
+/// even if both hang.
+/// </summary>
+internal static class AddressHolder
+{
+    /// <summary>The program's first argument. The address and the file of its lease follow.</summary>
+    public const string Verb = "hold-address";
+
+    // A neighbour may miss one.
+    private const int Announcements = 4;
+
+    private static readonly TimeSpan s_renewPause = TimeSpan.FromMilliseconds(400);
+    private static readonly TimeSpan s_waitPause = TimeSpan.FromMilliseconds(50);
+
+    public static async Task<int> RunAsync(string text, string leaseFile)
+    {
+        using var signals = new SignalInbox(PosixSignal.SIGINT, PosixSignal.SIGTERM);
+        try
+        {
+            await HoldAsync(FloatingAddress.Find(text), leaseFile, signals.NextAsync(), TimeProvider.System);
+            return (int)ExitCode.Success;
+        }
+        catch (Exception failure) when (failure is SocketException || ExitCodes.Of(failure) is not null)
+        {
+            Output.Note($"qublk: this host cannot hold the address {text}: {failure.Message}");
+            return (int)ExitCode.Failure;
+        }
+    }
+
+    private static async Task HoldAsync(
+        FloatingAddress address, string leaseFile, Task stop, TimeProvider time)
+    {
+        var manager = new ServiceNotifier();
+        (int renewals, bool wasTaken) = (0, false);
+        try
+        {
+            while (!stop.IsCompleted)
+            {
+                // The times keep two hosts apart. This also finds a host that has restarted its daemon while
+                // it was cut off, and an address that somebody has configured by hand.
+                bool isLeased = ServiceFiles.LeaseIn(leaseFile) > TimeSpan.Zero;
+                bool isTaken = isLeased && renewals == 0 && await IsTakenAsync(address, time);
+                if (isTaken && !wasTaken)
+                {
+                    Output.Note($"another machine has the address {address.Address}; this host waits for it");
+                }
+
+                wasTaken = isTaken;
+                TimeSpan lease = isLeased && !isTaken ? ServiceFiles.LeaseIn(leaseFile) : TimeSpan.Zero;
+                if (lease.TotalSeconds >= 1)
+                {
+                    Renew(address, (uint)lease.TotalSeconds, ++renewals, manager);
+                }
+                else if (lease <= TimeSpan.Zero && renewals > 0)
+                {
+                    address.Remove();
+                    renewals = 0;
+                    Output.Note($"the lease of the address {address.Address} has ended");
+                }
+
+                await stop.WaitAtMostAsync(renewals == 0 && !isTaken ? s_waitPause : s_renewPause, time);
+            }
+        }
+        finally
+        {
+            if (renewals > 0)
+            {
+                address.Remove();
+            }
+        }
+    }
+
+    private static async Task<bool> IsTakenAsync(FloatingAddress address, TimeProvider time)
+    {
+        using var neighbours = new Neighbours(address);
+        return await neighbours.IsTakenAsync(time);
+    }
+
+    private static void Renew(FloatingAddress address, uint seconds, int renewals, ServiceNotifier manager)
+    {
+        address.Keep(seconds);
+        if (renewals <= Announcements)
+        {
+            using var neighbours = new Neighbours(address);
+            neighbours.Announce();
+        }
+
+        if (renewals == 1)
+        {
+            manager.Ready();
+        }
+    }
+}

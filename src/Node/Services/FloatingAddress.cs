@@ -1,0 +1,128 @@
+using System.Buffers.Binary;
+using System.ComponentModel;
+using System.Net;
+using System.Net.NetworkInformation;
+using System.Net.Sockets;
+using Ublk.Common;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Uring.Native;
+
+namespace Ublk.Node.Services;
+
+/// <summary>
+/// A service's address on the interface of this host that is in its subnet. It is renewed twice a second, so
+/// this speaks rtnetlink(7) instead of running ip(8).
+/// </summary>
+/// <param name="Hardware">The interface's Ethernet address; of another length if it has none.</param>
+internal sealed record FloatingAddress(IPAddress Address, int PrefixBits, int Interface, byte[] Hardware)
+{
+    // RTM_NEWADDR and RTM_DELADDR; NLM_F_REQUEST | NLM_F_ACK, and NLM_F_REPLACE | NLM_F_CREATE.
+    private const ushort Add = 20, Delete = 21, Request = 0x5, Replaces = 0x500;
+
+    // IFA_ADDRESS, IFA_LOCAL and IFA_CACHEINFO.
+    private const ushort PeerAttribute = 1, LocalAttribute = 2, LifetimeAttribute = 6;
+
+    // IFA_F_NODAD: the holder has asked its neighbours, and the kernel would take a second to ask again.
+    private const byte IsUnique = 0x02;
+    private const int HeaderBytes = 16;
+
+    public bool IsV6 => Address.AddressFamily == AddressFamily.InterNetworkV6;
+
+    /// <param name="text">An address that <see cref="ServiceRules"/> accepts.</param>
+    /// <exception cref="CommandException">
+    /// This host cannot have it; the text follows the node's name.
+    /// </exception>
+    public static FloatingAddress Find(string text)
+    {
+        (IPAddress address, int? bits) = ServiceRules.ParseAddress(text)!.Value;
+        foreach ((NetworkInterface wire, UnicastIPAddressInformation own) in OwnAddresses().OrderBy(
+            one => one.Own.Address.Equals(address)))
+        {
+            var subnet = new IPNetwork(own.Address, own.PrefixLength);
+            if (!subnet.Contains(address))
+            {
+                continue;
+            }
+
+            // A shorter prefix would draw the traffic for other networks to this interface.
+            if (bits < subnet.PrefixLength || IsReserved(address, subnet))
+            {
+                throw new CommandException(ExitCode.Usage, $"cannot have {text} in its subnet {subnet}");
+            }
+
+            IPInterfaceProperties properties = wire.GetIPProperties();
+            return new(address, bits ?? subnet.PrefixLength,
+                address.AddressFamily == AddressFamily.InterNetwork
+                    ? properties.GetIPv4Properties().Index : properties.GetIPv6Properties().Index,
+                wire.GetPhysicalAddress().GetAddressBytes());
+        }
+
+        throw new CommandException(ExitCode.Usage, $"has no interface in the subnet of {text}");
+    }
+
+    /// <summary>Whether any interface of this host has an address now.</summary>
+    public static bool IsHere(IPAddress address) =>
+        OwnAddresses().Any(one => one.Own.Address.Equals(address));
+
+    /// <summary>Adds or renews it. The kernel removes it when its lifetime is over.</summary>
+    /// <exception cref="IOException">The kernel refuses.</exception>
+    public void Keep(uint lifetimeSeconds)
+    {
+        // An IPv6 address that is still preferred would become the source of the host's own connections.
+        byte[] lifetimes =
+        [
+            .. BitConverter.GetBytes(IsV6 ? 0 : lifetimeSeconds), .. BitConverter.GetBytes(lifetimeSeconds),
+            .. new byte[8],
+        ];
+        if (Send(Add, Request | Replaces, AttributeOf(LifetimeAttribute, lifetimes)) is not 0 and int error)
+        {
+            throw new IOException($"cannot add the address {Address}: {new Win32Exception(-error).Message}");
+        }
+    }
+
+    /// <summary>Removes it, if it has not expired.</summary>
+    public void Remove() => _ = Send(Delete, Request, []);
+
+    private static IEnumerable<(NetworkInterface Wire, UnicastIPAddressInformation Own)> OwnAddresses() =>
+        NetworkInterface.GetAllNetworkInterfaces()
+            .SelectMany(wire => wire.GetIPProperties().UnicastAddresses, (wire, own) => (wire, own));
+
+    // The first and the last address of an IPv4 subnet.
+    private static bool IsReserved(IPAddress address, IPNetwork subnet)
+    {
+        if (address.AddressFamily != AddressFamily.InterNetwork || subnet.PrefixLength > 30)
+        {
+            return false;
+        }
+
+        uint mask = uint.MaxValue >> subnet.PrefixLength;
+        uint host = BinaryPrimitives.ReadUInt32BigEndian(address.GetAddressBytes()) & mask;
+        return host == 0 || host == mask;
+    }
+
+    private static byte[] AttributeOf(ushort kind, byte[] value) =>
+        [.. BitConverter.GetBytes((ushort)(4 + value.Length)), .. BitConverter.GetBytes(kind), .. value];
+
+    // Returns 0, or a negative error number.
+    private int Send(ushort kind, ushort flags, byte[] attributes)
+    {
+        const byte V4 = 2, V6 = 10;
+        byte[] body =
+        [
+            IsV6 ? V6 : V4, (byte)PrefixBits, IsV6 ? IsUnique : (byte)0, 0,
+            .. BitConverter.GetBytes(Interface),
+            .. AttributeOf(LocalAttribute, Address.GetAddressBytes()),
+            .. AttributeOf(PeerAttribute, Address.GetAddressBytes()), .. attributes,
+        ];
+        byte[] message =
+        [
+            .. BitConverter.GetBytes(HeaderBytes + body.Length), .. BitConverter.GetBytes(kind),
+            .. BitConverter.GetBytes(flags), .. new byte[8], .. body,
+        ];
+        using Socket kernel = Netlink.OpenRoute();
+        _ = kernel.Send(message);
+        byte[] reply = new byte[1024];
+        _ = kernel.Receive(reply);
+        return BitConverter.ToInt32(reply, HeaderBytes);
+    }
+}

@@ -1,0 +1,49 @@
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+
+namespace Ublk.Node.Services;
+
+/// <summary>That a service was started on this host, and not stopped since. It outlasts the daemon.</summary>
+/// <param name="PlacedAt">That of the record with which it was started.</param>
+/// <param name="HasVolumes">Whether the attachments on which it was started still exist.</param>
+/// <param name="HasAddress">Whether its address has been leased since.</param>
+internal sealed record LocalStart(ulong PlacedAt, bool HasVolumes, bool HasAddress);
+
+/// <summary>Something that is wrong with a started service.</summary>
+/// <param name="Patience">For how long it may last before the service has failed; null for ever.</param>
+internal sealed record ServiceTrouble(string Text, TimeSpan? Patience);
+
+/// <summary>
+/// What services need of their host: systemd, mounts and addresses. It decides nothing. A method that
+/// returns a nullable text says what went wrong, or returns null.
+/// </summary>
+internal interface IServiceManager
+{
+    /// <summary>The services that have units here.</summary>
+    IEnumerable<string> Installed { get; }
+
+    LocalStart? StartOf(string service);
+
+    Task<bool> IsShuttingDownAsync();
+
+    /// <summary>Why this host cannot run a service, to follow the node's name.</summary>
+    Task<string?> UnfitnessAsync(PeerServiceRequest request);
+
+    /// <summary>Makes sure that an attached volume has a filesystem, and is mounted nowhere else.</summary>
+    Task<string?> PrepareAsync(PeerFilesystemRequest request);
+
+    /// <summary>Writes or replaces the units of a service that is not started; null removes them.</summary>
+    Task<string?> InstallAsync(string service, ServiceDefinition? definition);
+
+    /// <summary>Starts what does not run yet, in order.</summary>
+    /// <param name="over">Ends the wait, but not what systemd has begun.</param>
+    Task<string?> StartAsync(ServiceRecord service, CancellationToken over);
+
+    /// <summary>Stops it in order. It counts as started until that has succeeded.</summary>
+    Task<string?> StopAsync(string service, CancellationToken over);
+
+    Task<ServiceTrouble?> CheckAsync(ServiceRecord service, CancellationToken over);
+
+    /// <summary>Lets a started service have its address from now on, for so long.</summary>
+    void LeaseAddress(string service, TimeSpan time);
+}

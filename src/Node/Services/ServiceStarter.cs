@@ -1,0 +1,146 @@
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
+using static Ublk.Node.Operations.ClusterAccess;
+
+namespace Ublk.Node.Services;
+
+/// <summary>
+/// Brings the volumes of a service that has no host to one node, with a filesystem for each mount point. If
+/// that fails, it detaches what it has attached.
+/// </summary>
+internal sealed class ServiceStarter(ClusterAccess cluster, string name, ServiceDefinition service)
+{
+    /// <param name="wanted">The name of the host; null to choose one.</param>
+    /// <param name="commitAsync">Starts the service, once its volumes are attached.</param>
+    public async Task RunAsync(string? wanted, bool probesAddress, Func<Task> commitAsync)
+    {
+        ObservedCluster observed = await cluster.ReadAsync(CancellationToken.None, QueryTimeout.Short);
+        VolumeRecord[] volumes =
+            [.. service.Volumes.Select(one => VolumeIn(observed.State, one.Volume).Filled())];
+        NodeRecord host = await ChooseAsync(HostsFor(observed, volumes, wanted), probesAddress);
+        bool hasDevices = observed.ReportOf(host.Id)?.HasDevices != false;
+        List<string> attached = [];
+        try
+        {
+            // A volume that has been attached once is not known to be blank, so blank ones come last.
+            foreach ((VolumeRecord volume, ServiceVolume part) in
+                volumes.Zip(service.Volumes).OrderBy(one => IsBlank(one.First)))
+            {
+                if (volume.Attachment is not { IsTemporary: false })
+                {
+                    attached.Add(volume.Name);
+                    await cluster.AttachAsync(
+                        host,
+                        new() { Volume = volume.Name, IsDevice = hasDevices, Nbd = hasDevices ? null : "" },
+                        CancellationToken.None);
+                }
+
+                if (part.Mount is not null)
+                {
+                    _ = await cluster.AskAsync(
+                        host.Id, NodeRpcs.PrepareFilesystem, new(part, await IsStillBlankAsync(volume)),
+                        default);
+                }
+            }
+
+            await commitAsync();
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+        {
+            await Task.WhenAll(attached.Select(volume => DetachAsync(volume, host)))
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw;
+        }
+    }
+
+    /// <summary>Returns why a node cannot run the service, as a sentence; null if it can.</summary>
+    public async Task<string?> UnfitnessAsync(NodeRecord node, bool probesAddress)
+    {
+        ServiceFitness answer = await cluster.AskAsync(
+            node.Id, NodeRpcs.CheckService, new(name, service, probesAddress), default);
+        return answer.Problem is { } problem ? $"node {node.Name} {problem}" : null;
+    }
+
+    private static bool IsBlank(VolumeRecord volume) => volume is { Epoch: 0, Origin: null, Restored: null };
+
+    // Only this command's attach has been given epochs since.
+    private async Task<bool> IsStillBlankAsync(VolumeRecord volume) => IsBlank(volume) &&
+        NewestOf(volume, await cluster.Metadata.ReadAsync()).Epoch == ClusterRules.EpochsAtOnce;
+
+    // The nodes that may become the host, the best one first.
+    private NodeRecord[] HostsFor(ObservedCluster observed, VolumeRecord[] volumes, string? wanted)
+    {
+        ClusterState state = observed.State;
+        NodeRecord? host = wanted is null ? null : DataNodeIn(state, wanted);
+        foreach ((VolumeRecord volume, ServiceVolume part) in volumes.Zip(service.Volumes))
+        {
+            if (volume.Attachment is not { IsTemporary: false } now)
+            {
+                continue;
+            }
+
+            host ??= state.Node(now.Node)!;
+            if (volume.Sharing is not null || now.Nvme is not null ||
+                (part.Mount is not null && !now.IsDevice))
+            {
+                throw CommandException.Unchanged(
+                    $"volume {volume.Name} is attached in a way that this service cannot use",
+                    $"detach it first: qublk volume detach {volume.Name}");
+            }
+
+            if (now.Node != host.Id)
+            {
+                throw CommandException.Unchanged(
+                    $"volume {volume.Name} is attached to node {state.Node(now.Node)?.Name}, " +
+                    $"not to {host.Name}",
+                    $"move it first: qublk volume move {volume.Name} {host.Name}");
+            }
+        }
+
+        if (host is not null)
+        {
+            return ClusterRules.ProblemOfStanding(host) is { } problem
+                ? throw CommandException.Unchanged(problem) : [host];
+        }
+
+        return
+        [
+            .. state.Nodes.Where(node => node.TakesData && observed.ReportOf(node.Id) is not null)
+                .OrderByDescending(
+                    node => volumes.Count(one => one.Replicas.Any(replica => replica.Node == node.Id)))
+                .ThenBy(node => node.Id != cluster.Node.Identity.Node),
+        ];
+    }
+
+    private async Task<NodeRecord> ChooseAsync(NodeRecord[] hosts, bool probesAddress)
+    {
+        List<string> problems = [];
+        foreach (NodeRecord node in hosts)
+        {
+            if (await UnfitnessAsync(node, probesAddress) is not { } problem)
+            {
+                return node;
+            }
+
+            problems.Add(problem);
+        }
+
+        throw CommandException.Unchanged(problems.FirstOrDefault("no active node answers") +
+            (problems.Count > 1 ? "; no other node can run the service either" : ""));
+    }
+
+    private async Task DetachAsync(string volume, NodeRecord host)
+    {
+        if ((await cluster.ReadVolumeAsync(volume)).Attachment is { } now && now.Node == host.Id)
+        {
+            // udev has a new device open for a moment.
+            await new Retry(TimeSpan.FromMilliseconds(200), cluster.Time) { Limit = TimeSpan.FromSeconds(3) }
+                .CallAsync(
+                    () => cluster.DetachAsync(volume, now, isForced: false, CancellationToken.None),
+                    busy => ExitCodes.Of(busy) == ExitCode.Busy && now.Service is null,
+                    CancellationToken.None);
+        }
+    }
+}

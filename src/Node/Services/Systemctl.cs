@@ -1,0 +1,78 @@
+using System.ComponentModel;
+using Ublk.Common;
+
+namespace Ublk.Node.Services;
+
+/// <summary>What systemd says of a unit. The values are those of 'systemctl show'.</summary>
+internal sealed record UnitFacts(
+    string Name, string LoadState, string ActiveState, string SubState, string UnitFileState, bool EndsAtOnce)
+{
+    public bool IsDown => ActiveState is "inactive" or "failed";
+}
+
+/// <summary>Runs systemctl and the other programs that services need.</summary>
+internal sealed class Systemctl(TimeProvider time)
+{
+    /// <summary>For questions. Starts and stops have the limits of their units.</summary>
+    public static readonly TimeSpan Limit = TimeSpan.FromSeconds(30);
+
+    /// <summary>Gives a command for some units, and waits for its end.</summary>
+    /// <exception cref="CommandException">It has failed.</exception>
+    public async Task OrderAsync(string verb, string[] units, CancellationToken over)
+    {
+        if (units.Length > 0 &&
+            await RunAsync(["systemctl", verb, "--", .. units], Timeout.InfiniteTimeSpan, over)
+            is { ExitCode: not 0 } result)
+        {
+            throw new CommandException(ExitCode.Failure,
+                $"{Phrase.And(units)} did not {verb} ({ComplaintOf(result)})",
+                $"see 'journalctl -u {Uring.ShellWord.Quote(units[0])}'");
+        }
+    }
+
+    /// <exception cref="CommandException">systemd does not answer.</exception>
+    public async Task<UnitFacts[]> ShowAsync(string[] units, CancellationToken over)
+    {
+        const string Properties = "LoadState,ActiveState,SubState,UnitFileState,Type,RemainAfterExit";
+        string output = units.Length == 0 ? ""
+            : await AskAsync(["show", $"--property={Properties}", "--", .. units], over);
+        return
+        [
+            .. units.Zip(output.Split("\n\n"), (unit, block) =>
+            {
+                string Of(string property) => block.Split('\n').Select(line => line.Split('=', 2))
+                    .FirstOrDefault(pair => pair[0] == property)?[^1] ?? "";
+                return new UnitFacts(
+                    unit, Of("LoadState"), Of("ActiveState"), Of("SubState"), Of("UnitFileState"),
+                    EndsAtOnce: Of("Type") == "oneshot" && Of("RemainAfterExit") == "no");
+            }),
+        ];
+    }
+
+    /// <summary>Returns the output of a quick command.</summary>
+    /// <exception cref="CommandException">It has failed.</exception>
+    public async Task<string> AskAsync(string[] words, CancellationToken over = default)
+    {
+        ChildResult result = await RunAsync(["systemctl", .. words], Limit, over);
+        return result.ExitCode == 0 ? result.Output
+            : throw new CommandException(ExitCode.Failure, $"cannot ask systemd ({ComplaintOf(result)})");
+    }
+
+    /// <summary>Runs any program. One that is missing fails as it would in a shell.</summary>
+    public async Task<ChildResult> RunAsync(
+        string[] command, TimeSpan limit, CancellationToken over = default)
+    {
+        try
+        {
+            return await ChildProcess.Piped(command[0], command[1..]).WithEnvironment(("LC_ALL", "C"))
+                .RunAsync(default, ChildProcess.AllOutput, limit, time, over);
+        }
+        catch (Win32Exception failure)
+        {
+            return new ChildResult(127, "", $"{command[0]} cannot be run: {ChildProcess.ReasonOf(failure)}");
+        }
+    }
+
+    public static string ComplaintOf(ChildResult result) => result.ExitCode is null ? "it took too long"
+        : result.Error.Split('\n')[0].Split(" See ")[0].TrimEnd('.');
+}

@@ -1,0 +1,287 @@
+using System.Net;
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Hosting;
+using Ublk.Node.Volumes;
+
+namespace Ublk.Node.Services;
+
+/// <summary>
+/// Runs services through this host's systemd. Any thread; one change of a service at a time.
+/// </summary>
+/// <param name="hasDevices">Whether this node can create block devices.</param>
+internal sealed class SystemdManager(NodeSettings settings, bool hasDevices, TimeProvider time)
+    : IServiceManager
+{
+    // Two checks in a row, so that a stop and a start by hand are no failure.
+    private static readonly TimeSpan s_downPatience = TimeSpan.FromSeconds(1);
+
+    // systemd restarts a unit on its host first, if the unit asks for that.
+    private static readonly TimeSpan s_checkPatience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan s_connectLimit = TimeSpan.FromSeconds(3);
+
+    private readonly Systemctl _systemd = new(time);
+
+    public IEnumerable<string> Installed => ServiceFiles.NamesIn(settings.Run);
+
+    private ServiceMounts Mounts => field ??= new(new VolumeRunDirectory(settings.Run), _systemd, time);
+
+    public LocalStart? StartOf(string service) => FilesOf(service).Start;
+
+    public async Task<bool> IsShuttingDownAsync() =>
+        (await _systemd.RunAsync(["systemctl", "show", "--property=SystemState", "--value"], Systemctl.Limit))
+            .Output.Trim() == "stopping";
+
+    public Task<string?> UnfitnessAsync(PeerServiceRequest request) => ProblemOfAsync(async () =>
+    {
+        ServiceDefinition service = request.Definition;
+        if ((RefusalOf(service) ??
+            service.Volumes.Select(Mounts.UnfitnessOf).OfType<string>().FirstOrDefault())
+            is { } problem)
+        {
+            return problem;
+        }
+
+        // A service that is in place may be adopted while it runs.
+        bool mayRun = service.Volumes.All(Mounts.IsInPlace) || StartOf(request.Service) is not null;
+        UnitFacts[] units = await _systemd.ShowAsync(
+            [.. service.AllUnits(), UnitsOf(request.Service, service).Target], default);
+        return units[..^1].Select(unit => UnfitnessOf(unit, unit.Name == service.CheckUnit(), mayRun))
+            .OfType<string>().FirstOrDefault() ?? await UnfitnessOfAddressAsync(request);
+    });
+
+    public Task<string?> PrepareAsync(PeerFilesystemRequest request) => Mounts.PrepareAsync(request);
+
+    public Task<string?> InstallAsync(string service, ServiceDefinition? definition) =>
+        ProblemOfAsync(() => WriteUnitsAsync(service, definition));
+
+    public Task<string?> StartAsync(ServiceRecord service, CancellationToken over) =>
+        ProblemOfAsync(() => StartUnitsAsync(service, over));
+
+    public Task<string?> StopAsync(string service, CancellationToken over) => ProblemOfAsync(async () =>
+    {
+        ServiceFiles files = FilesOf(service);
+        ServiceDefinition definition = files.Installed!;
+        ServiceUnits units = UnitsOf(service, definition);
+
+        // The target's stop ends last, also if the stop of another unit has failed.
+        await _systemd.OrderAsync("stop", [units.Target], over);
+        bool hasVolumes = files.Start!.HasVolumes;
+        if (!hasVolumes)
+        {
+            await Mounts.DetachAsync(definition);
+        }
+
+        if (await Mounts.HolderAsync(definition, hasVolumes) is { } holder)
+        {
+            return holder;
+        }
+
+        await _systemd.OrderAsync("stop", [.. (await _systemd.ShowAsync(units.Running, over))
+            .Where(unit => !unit.IsDown).Select(unit => unit.Name)], over);
+        files.ForgetStart();
+        return null;
+    });
+
+    public async Task<ServiceTrouble?> CheckAsync(ServiceRecord service, CancellationToken over)
+    {
+        if (StartOf(service.Name) is null)
+        {
+            return new("it was not started", s_downPatience);
+        }
+
+        UnitFacts[] units = [];
+        if (await ProblemOfAsync(async () =>
+            {
+                units = await _systemd.ShowAsync(UnitsOf(service.Name, service.Definition).Running, over);
+                return null;
+            }) is { } unanswered)
+        {
+            return new($"this node {unanswered}", s_checkPatience);
+        }
+
+        if (Array.Find(units, unit => unit.IsDown) is { } down)
+        {
+            return new($"{down.Name} is {down.ActiveState}", s_downPatience);
+        }
+
+        if (await ProblemOfAsync(() => RunCheckAsync(service.Definition, over)) is { } problem)
+        {
+            return new($"its check fails: {problem}", s_checkPatience);
+        }
+
+        // A unit's own limit ends its start or its stop, but not an endless series of restarts.
+        return Array.Find(units, unit => unit.ActiveState is "activating" or "deactivating") is { } busy
+            ? new($"{busy.Name} is {busy.ActiveState}",
+                busy.SubState == "auto-restart" ? s_checkPatience : null)
+            : null;
+    }
+
+    public void LeaseAddress(string service, TimeSpan time)
+    {
+        try
+        {
+            FilesOf(service).KeepLease(time);
+        }
+        catch (IOException)
+        {
+            // The run directory is full. The address then expires, which is safe.
+        }
+    }
+
+    private static async Task<string?> ProblemOfAsync(Func<Task<string?>> work)
+    {
+        try
+        {
+            return await work();
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+        {
+            return failure.Message;
+        }
+    }
+
+    private static string? UnfitnessOf(UnitFacts unit, bool isCheck, bool mayRun) => unit switch
+    {
+        { LoadState: "not-found" } => $"lacks the unit {unit.Name}",
+        { LoadState: not "loaded" } => $"cannot load the unit {unit.Name}, which is {unit.LoadState}",
+        _ when isCheck => unit.EndsAtOnce ? null
+            : $"cannot use {unit.Name} as a check, because it needs Type=oneshot without RemainAfterExit",
+        { EndsAtOnce: true } => $"cannot keep {unit.Name} active, because it lacks RemainAfterExit=yes",
+        { UnitFileState: "enabled" or "enabled-runtime" } =>
+            $"would start {unit.Name} at each boot, because that unit is enabled; disable it there",
+        { IsDown: false } when !mayRun => $"runs {unit.Name} without the volumes; stop that unit there",
+        _ => null,
+    };
+
+    private async Task<string?> WriteUnitsAsync(string service, ServiceDefinition? definition)
+    {
+        ServiceFiles files = FilesOf(service);
+        (string Path, string Text)[] wanted = FilesOf(service, definition);
+        string[] outdated = [.. FilesOf(service, files.Installed).Select(one => one.Path)
+            .Except(wanted.Select(one => one.Path), StringComparer.Ordinal)];
+        if (outdated.Length == 0 &&
+            wanted.All(one => File.Exists(one.Path) && File.ReadAllText(one.Path) == one.Text))
+        {
+            return null;
+        }
+
+        Array.ForEach(Array.FindAll(outdated, File.Exists), File.Delete);
+        files.Installed = definition;
+        foreach ((string path, string text) in wanted)
+        {
+            _ = Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+            WholeFile.Write(path, text);
+        }
+
+        _ = await _systemd.AskAsync(["daemon-reload"]);
+        return null;
+    }
+
+    private async Task<string?> StartUnitsAsync(ServiceRecord service, CancellationToken over)
+    {
+        (string name, ServiceDefinition definition) = (service.Name, service.Definition);
+        if (StartOf(name) is null)
+        {
+            // The settings may have changed, and something may have been started or mounted by hand.
+            if ((await UnfitnessAsync(new(name, definition, ProbesAddress: false)) ??
+                await InstallAsync(name, definition)) is { } problem)
+            {
+                return $"this node {problem}";
+            }
+
+            FilesOf(name).KeepStart(service);
+        }
+
+        // A unit that has failed too often would be refused. The command fails for one that is not loaded.
+        ServiceUnits units = UnitsOf(name, definition);
+        _ = await _systemd.RunAsync(
+            ["systemctl", "reset-failed", "--", .. units.Running], Systemctl.Limit, over);
+        string[][] stages =
+        [
+            [units.Target, .. units.FilesystemChecks], units.Mounts,
+            .. definition.Units.Select(unit => (string[])[unit]), units.Address,
+        ];
+        foreach (string[] stage in stages)
+        {
+            await _systemd.OrderAsync("start", stage, over);
+        }
+
+        return null;
+    }
+
+    // The record comes from the cluster, where a remote access can write it.
+    private string? RefusalOf(ServiceDefinition service)
+    {
+        string Advice(string setting) =>
+            $"add it to \"{setting}\" in {NodeSettings.DefaultConfiguration} there, and restart the daemon";
+        if (service.AllUnits().Except(settings.ServiceUnits, StringComparer.Ordinal)
+            .FirstOrDefault() is { } unit)
+        {
+            return $"does not permit the unit {unit}; {Advice("service-units")}";
+        }
+
+        if (service.Mounts().Except(settings.ServiceMounts, StringComparer.Ordinal)
+            .FirstOrDefault() is { } mount)
+        {
+            return $"does not permit the mount point {mount}; {Advice("service-mounts")}";
+        }
+
+        return service.Mounts().Any() && !hasDevices ? "has no driver for block devices" : null;
+    }
+
+    private async Task<string?> UnfitnessOfAddressAsync(PeerServiceRequest request)
+    {
+        if (request.Definition.Address is not { } text)
+        {
+            return null;
+        }
+
+        FloatingAddress address = FloatingAddress.Find(text);
+        if (StartOf(request.Service) is not null && FilesOf(request.Service).Installed?.Address == text)
+        {
+            return null;
+        }
+
+        if (FloatingAddress.IsHere(address.Address))
+        {
+            return $"has the address {address.Address} already";
+        }
+
+        // A machine without that port open refuses the connection.
+        var place = new IPEndPoint(address.Address, request.Definition.CheckPort() ?? TcpProbe.UnusedPort);
+        return request.ProbesAddress &&
+            await TcpProbe.RunAsync(place, TimeSpan.FromSeconds(1), time, default) != TcpAnswer.None
+            ? $"finds another machine at {address.Address}; choose a free address" : null;
+    }
+
+    private async Task<string?> RunCheckAsync(ServiceDefinition service, CancellationToken over)
+    {
+        if (service.CheckUnit() is { } unit)
+        {
+            ChildResult result =
+                await _systemd.RunAsync(["systemctl", "start", "--", unit], Systemctl.Limit, over);
+            return result.ExitCode == 0 ? null : Systemctl.ComplaintOf(result);
+        }
+
+        if (service.CheckPort() is not { } port)
+        {
+            return null;
+        }
+
+        var place =
+            new IPEndPoint(ServiceRules.ParseAddress(service.Address)?.Address ?? IPAddress.Loopback, port);
+        return await TcpProbe.RunAsync(place, s_connectLimit, time, over) == TcpAnswer.Accepted ? null
+            : $"nothing accepts a connection at {place}";
+    }
+
+    private ServiceFiles FilesOf(string service) => new(settings.Run, service);
+
+    private (string Path, string Text)[] FilesOf(string service, ServiceDefinition? definition) =>
+        definition is null ? [] : [.. UnitsOf(service, definition).All()
+            .Select(file => (Path.Combine(settings.UnitDirectory, file.Path), file.Text))];
+
+    private ServiceUnits UnitsOf(string service, ServiceDefinition definition) =>
+        new(service, definition, settings.Run);
+}

@@ -1,0 +1,99 @@
+namespace Ublk.ControlSim;
+
+/// <summary>The commands for services, and what happens to their hosts.</summary>
+internal static class ServiceVerbs
+{
+    private static readonly Fault s_shutdown = new("shut down", disk =>
+    {
+        disk.Host.Kill();
+        disk.Host.Services.Reboot();
+        return disk.Host.Start;
+    })
+    {
+        PrepareAsync = disk =>
+        {
+            disk.Host.Services.IsShuttingDown = true;
+            return Fault.Stop.PrepareAsync(disk);
+        },
+    };
+
+    private static readonly Fault s_brokenUnit =
+        Fault.Switch("break a unit", (disk, isOn) => disk.Host.Services.HasBrokenUnit = isOn);
+
+    private static readonly Fault s_busyMount =
+        Fault.Switch("use a mount", (disk, isOn) => disk.Host.Services.HasBusyMount = isOn);
+
+    public static Verb[] All { get; } =
+    [
+        new("service create", 1, CreateAsync),
+        new("service move", 3, MoveAsync),
+        new("service stop", 1, step => ChangeAsync(
+            step, ServiceApi.StopService, new(IsForced: step.Random.OneIn(2)), host => host is null)),
+        new("service start", 2,
+            step => ChangeAsync(step, ServiceApi.StartService, new(), host => host is not null)),
+        new("service set", 1, SetAsync),
+        new("service pause", 1, step => step.CallAsync(ServiceApi.PauseService.For(Any(step).Name))),
+        new("service resume", 1, step => step.CallAsync(ServiceApi.ResumeService.For(Any(step).Name))),
+        new("service delete", 1, step => step.CallAsync(ServiceApi.DeleteService.For(Any(step).Name))),
+        new("service explain", 1, step => step.CallAsync(ServiceApi.ExplainService.For(Any(step).Name))),
+        new("a service's host dies", 2, step => StrikeHostAsync(step, Fault.Kill)),
+        new("a service's host is cut off", 2, step => StrikeHostAsync(step, Fault.Named("cut off"))),
+        new("a service's daemon restarts", 2, step => StrikeHostAsync(step, Fault.Stop)),
+        new("a service's host shuts down", 2, step => StrikeHostAsync(step, s_shutdown)),
+        new("a service's unit breaks", 2, step => StrikeHostAsync(step, s_brokenUnit)),
+        new("a shell stays in the mount", 2,
+            step => Task.WhenAll(StrikeHostAsync(step, s_busyMount), MoveAsync(step))),
+    ];
+
+    public static Fault[] Faults { get; } =
+    [
+        s_shutdown, s_brokenUnit, s_busyMount, Fault.Link, Fault.SlowLog,
+        Fault.Switch("remove a unit", (disk, isOn) => disk.Host.Services.LacksUnit = isOn),
+    ];
+
+    /// <summary>Creates a service of one or two volumes, some of which may be new.</summary>
+    public static async Task CreateAsync(Step step)
+    {
+        if (step.Random.OneIn(2))
+        {
+            await VolumeVerbs.CreateAsync(step);
+        }
+
+        VolumeRecord[] free = [.. step.State.Volumes.Where(one => step.State.ServiceOf(one.Name) is null)];
+        uint? host = step.Random.Pick(free).Attachment?.Node;
+        VolumeRecord[] volumes = [.. free.Where(one => (one.Attachment?.Node ?? host) == host).TakeLast(2)];
+        string name = $"s-{volumes[0].Name}";
+        _ = await step.CallAsync(ServiceApi.CreateService, new()
+        {
+            Name = name,
+            Volumes = [.. volumes.Select(one => new ServiceVolume(one.Name, $"/srv/{one.Name}"))],
+            Units = [name], Address = $"192.0.2.{volumes[0].Name[1..]}/24",
+        });
+        await step.World.Time.DelayAsync(step.Random.Next(4000));
+    }
+
+    private static ServiceRecord Any(Step step) => step.Random.Pick(step.State.Services);
+
+    private static Task MoveAsync(Step step) => ChangeAsync(
+        step, ServiceApi.MoveService, new(step.Random.OneIn(2) ? step.Node.Name : null, step.Random.OneIn(4)),
+        host => host is not null);
+
+    private static Task ChangeAsync(
+        Step step, Endpoint<ServiceMove, ServiceView> endpoint, ServiceMove request, Func<uint?, bool> isDone)
+    {
+        string name = Any(step).Name;
+        return step.AchieveAsync(
+            endpoint.For(name), request, state => isDone(state.Service(name)?.HostIn(state)));
+    }
+
+    private static Task SetAsync(Step step)
+    {
+        ServiceRecord service = Any(step);
+        return step.CallAsync(
+            ServiceApi.SetService.For(service.Name),
+            service.Definition with { Check = $"tcp:{step.Random.Next(1, 99)}" });
+    }
+
+    private static Task StrikeHostAsync(Step step, Fault fault) => fault.RunCountedAsync(
+        step.Cluster.HostOf(Any(step).HostIn(step.State) ?? step.Node.Id).Disks[0], step.Random.Next(15_000));
+}
