@@ -120,35 +120,22 @@ public sealed class JobTests
     [Fact]
     public async Task AVolumeThatIsDetachedWhileItsMoveIsQueuedStaysDetached()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2, set: node =>
-        {
-            string hook = node.Settings["hook"] = $"{node.Log}.hook";
-            _ = Directory.CreateDirectory(Path.GetDirectoryName(hook)!);
-            File.WriteAllText(hook, """
-                #!/bin/sh
-                [ "$1 $2" = "stop gate" ] || exit 0
-                touch "$0.waits"
-                while [ -e "$0.waits" ]; do sleep 0.1; done
-                """);
-            File.SetUnixFileMode(hook, UnixFileMode.UserRead | UnixFileMode.UserExecute);
-        });
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2, set: HookTests.Install);
         await cluster.GuardAsync(async () =>
         {
             TestNode alpha = cluster.Alpha;
-            foreach (string volume in (string[])["a", "b", "c", "gate"])
+            foreach (string volume in (string[])["a", "b", "c"])
             {
                 await alpha.DoAsync("volume", "create", volume, "--size", "8M", "--node", "alpha");
-                await (volume == "gate" ? alpha : cluster.Beta).DoAsync("volume", "attach", volume, "--nbd");
+                await cluster.Beta.DoAsync("volume", "attach", volume, "--nbd");
             }
 
-            // While its hook runs, alpha attaches nothing. So the drain stays at its first volume.
-            string waits = $"{alpha.Settings["hook"]}.waits";
-            Task<Outcome> gate = alpha.DoAsync("volume", "detach", "gate");
-            await Wait.UntilAsync(() => Task.FromResult(File.Exists(waits)), () => "the hook does not run");
+            // While its hook runs, the drain stays at its first volume.
+            string hanging = HookTests.Touch(cluster.Beta, "hang-stop-a");
             string drain = await alpha.BeginAsync("node", "drain", "beta");
+            await HookTests.UntilSaidAsync(cluster.Beta, "stop a");
             await cluster.Beta.DoAsync("volume", "detach", "b");
-            File.Delete(waits);
-            await gate;
+            File.Delete(hanging);
 
             Assert.Contains("beta is drained", (await alpha.DoAsync("job", drain)).Output);
             Assert.Null((await alpha.VolumeAsync("b"))!.Value.Member("attachment"));

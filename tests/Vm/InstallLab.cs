@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Ublk.Tests.Vm;
 
-/// <summary>Debian hosts on one network, and a reader who types a page of the manual into them.</summary>
+/// <summary>Debian hosts on one network, and a reader who types pages of the manual into them.</summary>
 internal sealed class InstallLab : IDisposable
 {
     private static readonly TimeSpan s_repeatLimit = TimeSpan.FromMinutes(3);
@@ -16,10 +16,11 @@ internal sealed class InstallLab : IDisposable
     private readonly List<InstallHost> _hosts = [];
     private readonly Queue<InstallStep> _steps;
 
-    /// <param name="page">The page's name in docs.</param>
-    public InstallLab(string page)
+    /// <param name="pages">Their names in docs.</param>
+    public InstallLab(params string[] pages)
     {
-        string text = File.ReadAllText(Path.Combine(Checkout.Root, "docs", page));
+        string text =
+            string.Concat(pages.Select(page => File.ReadAllText(Path.Combine(Checkout.Root, "docs", page))));
         _steps = new Queue<InstallStep>(InstallStep.Read(text));
         Assert.Equal(text.Split("```sh").Length - 1, _steps.Count);
         Assert.Equal(text.Split("```text").Length - 1, _steps.Count(step => step.Output is not null));
@@ -39,7 +40,7 @@ internal sealed class InstallLab : IDisposable
     /// <summary>The words of the page that the reader replaces.</summary>
     public Dictionary<string, string> Placeholders { get; } = new(StringComparer.Ordinal);
 
-    private string Cable => Path.Combine(_directory.FullName, "switch");
+    public string Cable => Path.Combine(_directory.FullName, "switch");
 
     /// <summary>Runs a program of this machine, which must succeed.</summary>
     public static async Task RunAsync(string program, params string[] arguments)
@@ -50,6 +51,11 @@ internal sealed class InstallLab : IDisposable
         }.RunAsync();
         Assert.True(ran.Code == 0, $"{program} failed: {ran.Text}");
     }
+
+    /// <summary>Puts a package of the program among the files.</summary>
+    public Task PackageAsync(string version) => RunAsync(
+        Path.Combine(Checkout.Root, "eng", "package"),
+        "--binary", Program, "--version", version, "--format", "deb", "--fast", "--output", Files);
 
     /// <summary>Boots hosts with the addresses 192.0.2.1, 192.0.2.2 and so on.</summary>
     /// <param name="packages">What they have beyond Debian's base, separated by commas.</param>
@@ -113,12 +119,14 @@ internal sealed class InstallLab : IDisposable
         "touch /run/writer.stop; while s=$(systemctl show -P SubState writer); [ $s = running ]; " +
         "do sleep 0.5; done; echo $s"));
 
-    /// <summary>Checks that the whole page was typed, and that no kernel has met an error.</summary>
-    public void AssertFinished()
+    /// <summary>Checks that all pages were typed, and that no kernel has met an error.</summary>
+    /// <param name="hasFenced">Whether devices were taken from their users.</param>
+    public void AssertFinished(bool hasFenced = false)
     {
         Assert.Empty(_steps);
-        Assert.All(_hosts, host =>
-            Assert.DoesNotMatch("I/O error.*ublkb|EXT4-fs error|BUG: |Oops: |WARNING: CPU", host.KernelLog));
+        string errors =
+            hasFenced ? "BUG: |Oops: " : "I/O error.*ublkb|EXT4-fs error|BUG: |Oops: |WARNING: CPU";
+        Assert.All(_hosts, host => Assert.DoesNotMatch(errors, host.KernelLog));
     }
 
     public void Dispose()

@@ -16,7 +16,7 @@ public sealed class InstallTests : IDisposable
     [Fact]
     public async Task ThePageLeadsFromEmptyHostsToAMountedVolumeThroughAnUpgradeAndBack()
     {
-        await Task.WhenAll(PackageAsync(Older), PackageAsync(Newer));
+        await Task.WhenAll(_lab.PackageAsync(Older), _lab.PackageAsync(Newer));
         await _lab.BootAsync(["alpha", "beta", "gamma"], "lvm2,xfsprogs");
         (InstallHost alpha, InstallHost beta, InstallHost gamma) =
             (_lab.Hosts[0], _lab.Hosts[1], _lab.Hosts[2]);
@@ -46,11 +46,6 @@ public sealed class InstallTests : IDisposable
     }
 
     public void Dispose() => _lab.Dispose();
-
-    private Task PackageAsync(string version) => InstallLab.RunAsync(
-        Path.Combine(Checkout.Root, "eng", "package"),
-        "--binary", InstallLab.Program, "--version", version, "--format", "deb", "--fast",
-        "--output", _lab.Files);
 
     private static async Task GuestsDiskIsLeftAloneAsync(InstallHost host)
     {

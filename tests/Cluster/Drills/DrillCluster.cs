@@ -28,7 +28,8 @@ internal sealed class DrillCluster
         RunAsync(consent, hasWitness: false, test);
 
     /// <summary>The same. Gamma may be a witness, which takes part only in drills of level 3.</summary>
-    public static async Task RunAsync(string consent, bool hasWitness, Func<DrillCluster, Task> test)
+    public static async Task RunAsync(
+        string consent, bool hasWitness, Func<DrillCluster, Task> test, Action<TestNode>? set = null)
     {
         bool isApart = consent == "node";
         Assert.SkipWhen(isApart && !Signals.IsRoot, "network namespaces and small disks need root");
@@ -41,6 +42,7 @@ internal sealed class DrillCluster
 
                 // The test is the service manager that starts a killed daemon again.
                 node.Program = ["env", $"NOTIFY_SOCKET={node.Run}/none", .. node.Program];
+                set?.Invoke(node);
             });
         var cluster = new DrillCluster(all);
         try

@@ -40,8 +40,11 @@ public sealed class AlertTests
         TestPrometheus.SkipUnlessInstalled();
         Assert.SkipUnless(Signals.IsRoot, "disks in memory need root");
         await using TestCluster cluster = await TestCluster.StartAsync(4, diskMebibytes: 256, set: node =>
+        {
             (node.Settings["web"], node.Settings["remote"], node.Settings["drills"]) =
-                ($"{node.Address}:7453", $"{node.Address}:7454", "volume"));
+                ($"{node.Address}:7453", $"{node.Address}:7454", "volume");
+            HookTests.Install(node);
+        });
         await using var prometheus = new TestPrometheus(cluster);
         (_cluster, _prometheus) = (cluster, prometheus);
         await cluster.GuardAsync(async () =>
@@ -55,6 +58,7 @@ public sealed class AlertTests
             await prometheus.UntilNoneAsync("ALERTS{alertname!='QublkScrubOverdue'}");
 
             await TimePassesAsync();
+            await AHookFailsAsync();
             await BackupsFailAsync();
             await AStandbyLagsAsync();
             await SnapshotsDoNotFitAsync();
@@ -123,6 +127,16 @@ public sealed class AlertTests
             "ALERTS_FOR_STATE{alertname='QublkScrubOverdue'} > on (volume) " +
             $"{TestPrometheus.OverdueSeconds - 1} + " +
             "(max by (volume) (qublk_scrub_last_success_timestamp_seconds{volume='web'}) > 0)");
+    }
+
+    private async Task AHookFailsAsync()
+    {
+        string failing = HookTests.Touch(Alpha, "fail-start");
+        await CauseAsync(
+            () => ServeAsync(Alpha, "app", s_voters), ("QublkServiceDown", "code='hook-failed'"));
+        File.Delete(failing);
+        await Alpha.DoAsync("volume", "detach", "app");
+        await Alpha.DoAsync("volume", "delete", "app", "--yes");
     }
 
     // The last good backup is two days old, and its repository is gone.

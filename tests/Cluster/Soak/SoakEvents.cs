@@ -4,6 +4,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Drills;
 using Ublk.Tests.Cluster.Judge;
+using Ublk.Tests.Cluster.Services;
 using Ublk.Tests.Cluster.Snapshots;
 using static Ublk.Tests.Cluster.Soak.AgingCluster;
 
@@ -55,6 +56,7 @@ internal sealed class SoakEvents(AgingCluster sites, ScheduleAudit schedules)
             (0, 39) or (2, 91) => ("the host returns", ReturnAsync),
             (_, 10) => ("the standby gets a new access", RenewAccessAsync),
             (_, 20 or 40 or 60 or 80) => ("the standby is checked", CheckStandbyAsync),
+            (_, 13 or 53) => ("a service moves, fails and is deleted", RunServiceAsync),
             _ when !Cluster.Away.IsEmpty => null,
             (_, 1 or 22 or 43 or 64 or 85) => ("a host reboots", RebootAsync),
             (_, 2 or 32 or 62) => ("a drill runs", DrillAsync),
@@ -73,7 +75,7 @@ internal sealed class SoakEvents(AgingCluster sites, ScheduleAudit schedules)
         foreach (Supervisor host in sites.Hosts.Reverse())
         {
             await sites.InsistAsync(host.Node, "upgrade", "plan", "--node", host.Node.Name);
-            host.Install(Qublk.Command);
+            host.Install([.. host.Systemd.Variables, .. Qublk.Command]);
             await sites.RestartAsync(host.Node);
             Cluster.Accuse($"The daemon of {host.Title}", host.HasLockedMemory ? null : "it locks no memory");
         }
@@ -178,6 +180,29 @@ internal sealed class SoakEvents(AgingCluster sites, ScheduleAudit schedules)
         await sites.RestartAsync(node, () => Cluster.Disks.RebootAsync(node));
         await sites.InsistAsync(node, "node", "maintain", node.Name, "--end");
         await sites.RepairAsync();
+    }
+
+    private async Task RunServiceAsync()
+    {
+        Supervisor[] hosts = [.. sites.Hosts.Where(
+            host => host.Node != sites.Standby && !Cluster.Away.ContainsKey(host.Node))];
+        sites.Random.Shuffle(hosts);
+        await Task.WhenAll(hosts.Select(host => host.Systemd.StartAsync()));
+        await sites.InsistAsync(sites.Oldest, "volume", "create", "data", "--size", "16M", "--if-not-exists");
+        await sites.InsistAsync(
+            sites.Oldest, "service", "create", "web", "--volume", "data", "--unit", "app",
+            "--address", ServiceCluster.Address, "--check", $"tcp:{TestSystemd.Port}", "--if-not-exists");
+        await sites.InsistAsync(sites.Oldest, "service", "move", "web", hosts[0].Node.Name);
+        await File.WriteAllTextAsync(hosts[0].Systemd.Broken, "");
+        _ = await hosts[0].Systemd.AskAsync("kill", "app");
+        await sites.UntilAsync(
+            async () => (await Cluster.LookAsync()).Services is [{ State: ServiceState.Running } service] &&
+                service.Node != hosts[0].Node.Name,
+            () => $"The service does not leave {hosts[0].Title}.");
+        File.Delete(hosts[0].Systemd.Broken);
+        await sites.InsistAsync(sites.Oldest, "service", "delete", "web", "--yes", "--if-exists");
+        await sites.InsistAsync(sites.Oldest, "volume", "delete", "data", "--yes", "--if-exists");
+        await Task.WhenAll(hosts.Select(host => host.Systemd.DisposeAsync().AsTask()));
     }
 
     // A busy host may leave a drill inconclusive, but must not make it fail.

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Net.Sockets;
 using System.Text;
 using Ublk.Tests.Cluster.Judge;
+using Ublk.Tests.Cluster.Services;
 
 namespace Ublk.Tests.Cluster.Soak;
 
@@ -17,6 +18,9 @@ internal sealed class Supervisor(string title, TestNode node, ServiceUnit unit) 
     public string Title => title;
 
     public TestNode Node => node;
+
+    /// <summary>Runs the units of services, on the days that have one.</summary>
+    public TestSystemd Systemd { get; } = new(node);
 
     /// <summary>Whether the daemon has locked its memory, as it does under its unit.</summary>
     public bool HasLockedMemory => !File.ReadLines($"/proc/{node.ProcessId}/status")
@@ -62,6 +66,7 @@ internal sealed class Supervisor(string title, TestNode node, ServiceUnit unit) 
 
     public async ValueTask DisposeAsync()
     {
+        await Systemd.DisposeAsync();
         await _ending.CancelAsync();
         await _listening.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _notices.Dispose();

@@ -1,0 +1,56 @@
+using System.Text.Json;
+using Ublk.ControlPlane.Contracts;
+using Ublk.Testing;
+using Ublk.Tests.Cluster.Drills;
+using Xunit;
+
+namespace Ublk.Tests.Cluster.Services;
+
+/// <summary>Drills that watch a service's address.</summary>
+public sealed class ServiceDrillTests
+{
+    private static readonly string[] s_move = ["move", "--service", "web", "--confirm", "web"];
+
+    [Fact]
+    public Task ACutReportsTheOutage() => ServiceCluster.RunAsync(async cluster =>
+    {
+        await cluster.CreateAsync(cluster.Gamma);
+        await cluster.SettleAsync();
+        JsonElement service = (await cluster.Drills.PassAsync(
+            "cut-off", "--service", "web", "--confirm", "gamma", "--for", "8s")).GetProperty("service");
+        Assert.True(service.GetProperty("outageSeconds").GetDouble() > 0);
+        Assert.Equal(
+            ["gamma", (await cluster.NextHostAsync(cluster.Gamma)).Name],
+            service.GetProperty("hosts").EnumerateArray().Select(one => one.GetString()).Take(2));
+    });
+
+    [Fact]
+    public Task TwoHostsWithTheAddressFailTheDrill() => ServiceCluster.RunAsync(async cluster =>
+    {
+        await cluster.CreateAsync(cluster.Gamma);
+        await cluster.SettleAsync();
+        await cluster.Drills.UntilReadyAsync();
+        Task<Outcome> drill = cluster.Alpha.AskAsync(
+            ["drill", "run", .. s_move, "--rate", "1000", "--steady", "8s", "--max-resync", "10s", "--json"]);
+        _ = await cluster.Drills.UntilStageAsync(DrillStage.Active);
+        _ = await cluster.NextHostAsync(cluster.Gamma);
+        await cluster.IpAsync(2, "address", "add", $"{ServiceCluster.Address}/24", "dev", "wire");
+        Outcome outcome = await drill;
+        Assert.Equal("fail", DrillCluster.VerdictOf(outcome.Json));
+        Assert.Contains("two hosts had the address", $"{outcome.Json.GetProperty("reasons")}");
+    });
+
+    [Fact]
+    [Trait("Kind", "Long")]
+    public Task AServiceThatStaysDownFailsTheDrill() => ServiceCluster.RunAsync(async cluster =>
+    {
+        await cluster.CreateAsync(cluster.Gamma);
+        await cluster.SettleAsync();
+        await cluster.Drills.UntilReadyAsync();
+        await Task.WhenAll(
+            cluster.All.Nodes.Select(node => File.WriteAllTextAsync(cluster[node].Broken, "")));
+        Outcome outcome = await cluster.Drills.AskAsync([.. s_move, "--max-resync", "10s", "--json"]);
+        Assert.Equal("fail", DrillCluster.VerdictOf(outcome.Json));
+        Assert.Contains("service web does not answer any more", $"{outcome.Json.GetProperty("reasons")}");
+    });
+}

@@ -1,0 +1,176 @@
+using System.Text.Json;
+using Ublk.Testing;
+using Xunit;
+
+namespace Ublk.Tests.Cluster.Services;
+
+/// <summary>Services with real units and addresses. tests/Vm/ServiceTests.cs has those with mounts.</summary>
+public sealed class ServiceTests
+{
+    [Fact]
+    public Task WrongPartsAreRefusedAndChangeNothing() => ServiceCluster.RunAsync(async cluster =>
+    {
+        TestNode alpha = cluster.Alpha;
+        await cluster.IpAsync(2, "address", "add", "10.98.0.60/24", "dev", "wire");
+        (string[] Options, string Cause)[] mistakes =
+        [
+            (["--unit", "sshd"], "does not permit the unit sshd.service"),
+            (["--unit", "absent"], "lacks the unit absent.service"),
+            (["--unit", "app\nExecStart=/bin/sh"], "cannot be a unit"),
+            (["--volume", "wal:/etc"], "does not permit the mount point /etc"),
+            (["--volume", "wal:/srv/../etc"], "cannot be a mount point"),
+            (["--volume", "none"], "there is no volume none"),
+            (["--unit", "app", "--address", "10.99.0.5"], "no interface in the subnet"),
+            (["--unit", "app", "--address", "10.98.0.60"], "finds another machine"),
+        ];
+        foreach ((string[] options, string cause) in mistakes)
+        {
+            Outcome refused = await alpha.AskAsync(
+                ["service", "create", "web", "--volume", "data", "--node", "alpha", .. options]);
+            Assert.NotEqual(0, refused.Code);
+            Assert.Contains(cause, refused.Error);
+        }
+
+        JsonElement status = await alpha.StatusAsync();
+        Assert.Null(status.Member("services"));
+        Assert.All(
+            status.GetProperty("volumes").EnumerateArray(), one => Assert.Null(one.Member("attachment")));
+    });
+
+    [Fact]
+    public Task AServiceOutlastsARestartAndLeavesAFrozenHost() => ServiceCluster.RunAsync(async cluster =>
+    {
+        TestNode gamma = cluster.Gamma;
+        await cluster.CreateAsync(gamma);
+        (await gamma.AskAsync("volume", "move", "wal", "beta")).Refused(6, "follows service web");
+        await gamma.TerminateAsync();
+        Assert.Equal([gamma], await cluster.HoldersAsync());
+        await gamma.StartAsync();
+        await cluster.SettleAsync();
+        _ = Assert.Single(cluster[gamma].Starts);
+
+        gamma.Freeze();
+        TestNode next = await cluster.NextHostAsync(gamma);
+        await TestCluster.UntilServedAsync(next, "wal", next);
+        gamma.Thaw();
+        await cluster.SettleAsync();
+        Assert.False(await cluster[gamma].IsActiveAsync("app"));
+    });
+
+    [Fact]
+    public Task AHostThatIsCutOffStopsItsService() => ServiceCluster.RunAsync(
+        async cluster =>
+        {
+            await cluster.CreateAsync(cluster.Alpha);
+            await cluster.SettleAsync();
+            cluster.All.Network.Plug(0, isIn: false);
+            Assert.Equal(cluster.Beta, await cluster.NextHostAsync(cluster.Alpha));
+            await Wait.UntilAsync(
+                async () => !await cluster[cluster.Alpha].IsActiveAsync("app"), () => "alpha goes on");
+            cluster.All.Network.Plug(0, isIn: true);
+            await cluster.SettleAsync();
+        },
+        hasWitness: true);
+
+    [Fact]
+    public Task AFailedServiceIsTriedElsewhereAndMaintenanceMovesItWhole() =>
+        ServiceCluster.RunAsync(async cluster =>
+    {
+        (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
+        await cluster.CreateAsync(alpha);
+        await File.WriteAllTextAsync(cluster[beta].Broken, "");
+        _ = await alpha.AskAsync("service", "move", "web", "beta", "--no-wait");
+        TestNode host = await cluster.NextHostAsync(beta);
+        Assert.NotEmpty(cluster[beta].Starts);
+        Assert.Contains("has failed on node beta", (await alpha.DoAsync("service", "explain", "web")).Output);
+
+        File.Delete(cluster[beta].Broken);
+        await cluster.SettleAsync();
+        Assert.Contains("starts service web", (await alpha.AskAsync("drill", "plan")).Output);
+        await alpha.DoAsync("node", "maintain", host.Name);
+        TestNode next = await cluster.NextHostAsync(host);
+        await TestCluster.UntilServedAsync(next, "wal", next);
+        Assert.False(await cluster[host].IsActiveAsync("app"));
+    });
+
+    [Fact]
+    public Task APausedServiceIsLeftAloneAndAFileDescribesIt() => ServiceCluster.RunAsync(async cluster =>
+    {
+        TestNode alpha = cluster.Alpha;
+        string file = $"{alpha.Log}.yaml";
+        await File.WriteAllTextAsync(file, $"""
+            services:
+              - name: web
+                volumes: [data, wal]
+                units: app
+                address: {ServiceCluster.Address}
+                node: alpha
+            """);
+        await alpha.DoAsync("apply", file, "--yes");
+        Assert.Equal([alpha], await cluster.HoldersAsync());
+        await File.WriteAllTextAsync(file, (await alpha.DoAsync("volume", "list", "--export")).Output);
+        Assert.Contains("services:", await File.ReadAllTextAsync(file));
+        Assert.Contains("nothing differs", (await alpha.DoAsync("apply", file)).Output);
+
+        await alpha.DoAsync("service", "pause", "web");
+        (await cluster[alpha].AskAsync("stop", "app")).Done();
+        Assert.Contains("is paused", (await alpha.AskAsync("status")).Output);
+        await alpha.DoAsync("service", "resume", "web");
+        Assert.True(await cluster[alpha].IsActiveAsync("app"));
+
+        await File.WriteAllTextAsync(
+            file, "volumes: [{name: wal, state: absent}]\nservices: [{name: web, state: absent}]");
+        await alpha.DoAsync("apply", file, "--yes");
+        Assert.Empty(await cluster.HoldersAsync());
+        Assert.Null(await alpha.VolumeAsync("wal"));
+        Assert.Null((await alpha.VolumeAsync("data"))!.Value.Member("attachment"));
+    });
+
+    [Fact]
+    public Task AnAddressOfIpv6Follows() => ServiceCluster.RunAsync(async cluster =>
+    {
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(
+            at => cluster.IpAsync(at, "address", "add", $"fd00::{at + 1}/64", "dev", "wire", "nodad")));
+        await cluster.Alpha.DoAsync(
+            "service", "create", "web", "--volume", "data", "--unit", "app", "--address", "fd00::50",
+            "--check", $"tcp:{TestSystemd.Port}", "--node", "alpha");
+        await cluster.Alpha.DoAsync("service", "move", "web", "beta");
+        Assert.DoesNotContain("fd00::50", (await cluster.IpAsync(0, "address")).Output);
+        Assert.Contains("fd00::50", (await cluster.IpAsync(1, "address")).Output);
+    });
+
+    // For 'eng/bench service'.
+    [Fact(Explicit = true)]
+    [Trait("Kind", "Measurement")]
+    public Task MeasuresAServicesFailover() => ServiceCluster.RunAsync(async cluster =>
+    {
+        List<(double Start, double Address)> seconds = [];
+        await cluster.CreateAsync(cluster.Alpha);
+        for (int round = 0; round < int.Parse(Environment.GetEnvironmentVariable("QUBLK_ROUNDS")!); round++)
+        {
+            // A planned move ends the pause between failovers.
+            TestNode host =
+                (await cluster.HoldersAsync()).Single() == cluster.Beta ? cluster.Gamma : cluster.Beta;
+            await cluster.Alpha.DoAsync("service", "move", "web", host.Name);
+            await cluster.SettleAsync();
+            DateTimeOffset died = DateTimeOffset.UtcNow;
+            await Task.WhenAll(host.KillAsync(), cluster[host].DisposeAsync().AsTask());
+            TestNode? next = null;
+            await Wait.UntilAsync(
+                async () =>
+                    (next = (await cluster.HoldersAsync()).FirstOrDefault(one => one != host)) is not null,
+                () => "no node takes the address");
+            seconds.Add(((cluster[next!].Starts[^1] - died).TotalSeconds,
+                (DateTimeOffset.UtcNow - died).TotalSeconds));
+            Directory.Delete(host.Run + "/services", recursive: true);
+            await host.StartAsync();
+            await cluster[host].StartAsync();
+            await cluster.SettleAsync();
+        }
+
+        Console.WriteLine(
+            $"units asked to start, s: {string.Join(' ', seconds.Select(one => $"{one.Start:F2}"))}");
+        Console.WriteLine($"address up, s: {string.Join(' ', seconds.Select(one => $"{one.Address:F2}"))}");
+        Assert.All(seconds, one => Assert.True(one is (<= 3, <= 6), "the limits are 3 s and 6 s"));
+    });
+}

@@ -1,0 +1,111 @@
+using System.Diagnostics;
+using Ublk.Testing;
+using Xunit;
+
+namespace Ublk.Tests.Cluster.Services;
+
+/// <summary>
+/// A real systemd for one node: a user's manager in the node's network namespace, with a control group of
+/// its own. Its unit "app" listens on a port, and notes its starts. Needs root.
+/// </summary>
+internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
+{
+    public const int Port = 5432;
+
+    // The manager refuses to run unless it finds the control groups, and the sign of a system manager.
+    private const string Boot = """
+        echo $$ >"$GROUP/cgroup.procs"
+        exec nsenter --net="/proc/$DAEMON/ns/net" unshare --mount --cgroup sh -ec '
+            findmnt -rno TARGET | grep "/ublk-cluster-" | tac | xargs -r umount --lazy
+            mount -t cgroup2 none /sys/fs/cgroup
+            mount -t tmpfs none /run
+            mkdir -p /run/systemd/system
+            exec /lib/systemd/systemd --user --unit=basic.target'
+        """;
+
+    private readonly string _group = Path.Combine(OwnGroup(), $"qublk-test-{Guid.NewGuid():N}");
+    private Process? _manager;
+
+    /// <summary>Precedes the daemon's command, so that it uses this manager and permits its unit.</summary>
+    public string[] Variables =>
+    [
+        "env", $"PATH={Home}:{Environment.GetEnvironmentVariable("PATH")}",
+        $"QUBLK_UNIT_DIRECTORY={Units}", "QUBLK_SERVICE_UNITS=app,absent",
+    ];
+
+    /// <summary>While this file exists, the unit fails to start.</summary>
+    public string Broken => Path.Combine(Home, "broken");
+
+    /// <summary>When the unit was asked to start.</summary>
+    public DateTimeOffset[] Starts =>
+    [
+        .. File.ReadLines(Path.Combine(Home, "starts"))
+            .Select(line => DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(line))),
+    ];
+
+    private string Home => $"{node.Log}.systemd";
+
+    private string Units => Path.Combine(Home, "units");
+
+    public async Task StartAsync()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "control groups and namespaces need root");
+        _ = Directory.CreateDirectory(_group);
+        _ = Directory.CreateDirectory(Units);
+        await File.AppendAllTextAsync(Path.Combine(Home, "starts"), "");
+        await File.WriteAllTextAsync(Path.Combine(Units, "basic.target"), "[Unit]\n");
+        await File.WriteAllTextAsync(Path.Combine(Units, "app.service"), $"""
+            [Service]
+            ExecStartPre=sh -c 'date +%%s%%3N >>{Home}/starts; test ! -e {Broken}'
+            ExecStart=nbdkit --foreground --port {Port} null
+            TimeoutStopSec=2
+            """);
+        string systemctl = Path.Combine(Home, "systemctl");
+        await File.WriteAllTextAsync(systemctl, $"""
+            #!/bin/sh
+            XDG_RUNTIME_DIR={Home} exec /usr/bin/systemctl --user "$@"
+            """);
+        File.SetUnixFileMode(systemctl, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+        _manager = new TestProcess("sh", "-ec", $"exec >>{node.Log} 2>&1; {Boot}")
+        {
+            Variables =
+            {
+                ["GROUP"] = _group, ["DAEMON"] = $"{node.ProcessId}", ["XDG_RUNTIME_DIR"] = Home,
+                ["SYSTEMD_UNIT_PATH"] = Units, ["SYSTEMD_LOG_TARGET"] = "console",
+                ["SYSTEMD_GENERATOR_PATH"] = "/none", ["SYSTEMD_ENVIRONMENT_GENERATOR_PATH"] = "/none",
+            },
+        }.Start();
+        await Wait.UntilAsync(() => IsActiveAsync("basic.target"), () => "systemd does not start");
+    }
+
+    public Task<Outcome> AskAsync(params string[] words) =>
+        new TestProcess([Path.Combine(Home, "systemctl"), .. words]).RunAsync();
+
+    public async Task<bool> IsActiveAsync(string unit) => (await AskAsync("is-active", unit)).Code == 0;
+
+    /// <summary>Kills the manager with all its units.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        if (_manager is null)
+        {
+            return;
+        }
+
+        await File.WriteAllTextAsync(Path.Combine(_group, "cgroup.kill"), "1");
+        await Wait.UntilAsync(
+            () => File.ReadLines(Path.Combine(_group, "cgroup.events")).Contains("populated 0"));
+        _manager.Dispose();
+        _manager = null;
+        foreach (string group in Directory.GetDirectories(_group, "*", SearchOption.AllDirectories)
+            .Append(_group).OrderDescending(StringComparer.Ordinal))
+        {
+            Directory.Delete(group);
+        }
+    }
+
+    private static string OwnGroup() =>
+        File.ReadLines("/proc/self/mounts").Select(line => line.Split(' '))
+            .First(mount => mount[2] == "cgroup2")[1] +
+        File.ReadLines("/proc/self/cgroup")
+            .Single(line => line.StartsWith("0::", StringComparison.Ordinal))[3..];
+}
