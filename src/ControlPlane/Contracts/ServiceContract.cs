@@ -67,7 +67,7 @@ internal enum ServiceState
 /// <summary>Another data node than a service's host.</summary>
 /// <param name="Node">Its name.</param>
 /// <param name="Problem">Why it cannot take the service now; absent if it can.</param>
-internal sealed record SpareHost(string Node, string? Problem)
+internal sealed record SpareHost(string Node, string? Problem = null)
 {
     /// <summary>True if it has yet to find out whether it can; else absent.</summary>
     public bool? IsChecking { get; init; }
@@ -124,7 +124,8 @@ internal enum ServiceStage
 /// <param name="Stage">Null if only a newer release knows that stage.</param>
 internal sealed record ServiceStatus(
     string Service, ulong Version,
-    [property: JsonConverter(typeof(StageConverter<ServiceStage>))] ServiceStage? Stage, string? Problem)
+    [property: JsonConverter(typeof(StageConverter<ServiceStage>))] ServiceStage? Stage,
+    string? Problem = null)
 {
     /// <summary>Whether the address of every earlier host has expired.</summary>
     public bool HasWaited { get; init; }
@@ -149,7 +150,7 @@ internal sealed record PeerServiceRequest(string Service, ServiceDefinition Defi
 
 /// <summary>A node's answer to a <see cref="PeerServiceRequest"/>.</summary>
 /// <param name="Problem">Why it cannot, to follow its name; null if it can.</param>
-internal sealed record ServiceFitness(string? Problem);
+internal sealed record ServiceFitness(string? Problem = null);
 
 /// <summary>Asks a node to make sure that a volume which is attached there can be mounted.</summary>
 /// <param name="IsBlank">Whether the volume has never been written, and so may be formatted.</param>

@@ -52,6 +52,7 @@ internal sealed class ServiceWatch(string name, ServiceDefinition service, TimeP
                 orderby span.FromNs + node.Clock.MiddleNs
                 select (node.Node.Name, span.FromNs + node.Clock.MostNs, span.ToNs + node.Clock.LeastNs),
         ];
+        string[] hosts = [.. held.Select(one => one.Node)];
         IEnumerable<long> overlaps =
             from one in held
             from other in held
@@ -63,10 +64,9 @@ internal sealed class ServiceWatch(string name, ServiceDefinition service, TimeP
                 _outages.Append((FromNs: _isDown ? _answeredNs : stoppedNs, ToNs: stoppedNs))
                 .Where(one => one.ToNs > beganNs).Select(one => one.ToNs - one.FromNs);
             return new(
-                name, $"{AddressOf(service)}", service.CheckPort(), IsUp: !_isDown,
+                name, $"{AddressOf(service)}", IsUp: !_isDown,
                 DrillReview.Seconds(outages.Append(0).Max()), DrillReview.Seconds(overlaps.Append(0).Max()),
-                [.. held.Where((one, at) => at == 0 || held[at - 1].Node != one.Node)
-                    .Select(one => one.Node)]);
+                [.. hosts.Where((host, at) => at == 0 || hosts[at - 1] != host)], service.CheckPort());
         }
     }
 }

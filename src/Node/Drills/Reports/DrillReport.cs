@@ -113,8 +113,8 @@ internal sealed record ServedPoint(
 /// <param name="OverlapSeconds">The longest time in which two hosts had the address.</param>
 /// <param name="Hosts">The nodes that had the address, in order.</param>
 internal sealed record ServiceReport(
-    string Name, string Address, int? Port, bool IsUp, double OutageSeconds, double OverlapSeconds,
-    IReadOnlyList<string> Hosts);
+    string Name, string Address, bool IsUp, double OutageSeconds, double OverlapSeconds,
+    IReadOnlyList<string> Hosts, int? Port = null);
 
 /// <summary>A file that the signature covers.</summary>
 internal sealed record ReportFile(string Name, string Sha256);
