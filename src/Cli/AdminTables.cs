@@ -45,8 +45,7 @@ internal static class AdminTables
                 "over or go on without a replica; start its daemon");
         }
 
-        if (cluster.Nodes.Select(one => one.Version).OfType<string>()
-            .ToHashSet(StringComparer.Ordinal).Count > 1)
+        if (HasSeveralVersions(cluster))
         {
             output.Say("the nodes run different versions; see 'qublk upgrade plan'");
         }
@@ -87,6 +86,9 @@ internal static class AdminTables
         SnapshotTables.Backups(cluster.Volumes, cluster.Nodes, output);
         Jobs(cluster.Jobs, output);
     }
+
+    private static bool HasSeveralVersions(ClusterView cluster) =>
+        cluster.Nodes.Select(one => one.Version).OfType<string>().ToHashSet(StringComparer.Ordinal).Count > 1;
 
     /// <summary>Adds the jobs, if there are any, below other output.</summary>
     public static void Jobs(IReadOnlyList<JobView> jobs, Output output)

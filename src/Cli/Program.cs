@@ -1,4 +1,4 @@
-using Ublk.Node.Services;
+using Ublk.Node.Services.Host;
 using Ublk.Node.Snapshots.Scheduling;
 using Ublk.Node.Volumes.Devices;
 using Ublk.Uring;

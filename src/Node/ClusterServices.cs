@@ -44,6 +44,7 @@ internal sealed class ClusterServices
         new PullWriter(cluster, time, ending).Map(rpcs);
         _services = new ServiceLoop(cluster);
         _services.Map(rpcs);
+        new ServiceOperations(cluster).Map(routes);
         rpcs.Map(PeerRemovalRequest.Rpc, new ReplicaRemover(cluster).RemoveAsync);
     }
 

@@ -241,6 +241,28 @@ async function replicas() {
   await finish(() => api.POST("/v1/balance"));
 }
 
+async function services() {
+  const web = { params: { path: { service: "web" } } };
+  const body = { volumes: [{ volume: "site" }], units: ["app"] };
+  const runsOn = (node: Daemon) => ok(
+    () => api.GET("/v1/services/{service}", web), (one) => one.state === "running" && one.node === node.name);
+  await ok(() => api.POST("/v1/volumes", { body: { name: "site", sizeBytes: 8 * MiB } }));
+  await ok(() => api.POST("/v1/services", { body: { ...body, name: "web", node: alpha.name } }));
+  await runsOn(alpha);
+  await ok(() => api.PUT("/v1/services/{service}", { ...web, body: { ...body, check: "tcp:5432" } }));
+  assert((await ok(() => api.POST("/v1/services/{service}/pause", web))).isPaused);
+  assert(!(await ok(() => api.POST("/v1/services/{service}/resume", web))).isPaused);
+  await ok(() => api.POST("/v1/services/{service}/move", { ...web, body: { node: beta.name } }));
+  await runsOn(beta);
+  await ok(() => api.POST("/v1/services/{service}/stop", { ...web, body: {} }));
+  const { findings } = await ok(() => api.GET("/v1/services/{service}/explain", web));
+  assert(findings.some((one) => one.code === "service-stopped"));
+  await ok(() => api.POST("/v1/services/{service}/start", { ...web, body: { node: alpha.name } }));
+  await ok(() => api.DELETE("/v1/services/{service}", web));
+  assert.deepEqual(await ok(() => api.GET("/v1/services")), []);
+  await ok(() => api.DELETE("/v1/volumes/{name}", of("site")));
+}
+
 async function drills() {
   await ok(() => api.GET("/v1/what-if"), (plan) => plan.losses.length === daemons.length);
   await ok(
@@ -309,7 +331,10 @@ async function leave() {
   assert.equal((await api.GET("/v1/status")).error?.status, 401);
 }
 
-for (const step of [join, settings, volumes, snapshots, standbys, replicas, drills, nodes, loseDelta, leave]) {
+const steps = [
+  join, settings, volumes, snapshots, standbys, replicas, services, drills, nodes, loseDelta, leave,
+];
+for (const step of steps) {
   await step();
   console.log(`${step.name}: done`);
 }

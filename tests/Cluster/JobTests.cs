@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Safeguards;
+using Ublk.Tests.Cluster.Services;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;

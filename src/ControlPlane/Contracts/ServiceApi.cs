@@ -34,27 +34,36 @@ internal static class ServiceApi
     /// <summary>Stop a service on its host, and give it to another node</summary>
     /// <value>The service, which is starting there</value>
     public static Endpoint<ServiceMove, ServiceView> MoveService { get; } =
-        new($"POST /v1/services/{ServiceName}/move", ServiceMove.Checked) { EmptyBody = new() };
+        new($"POST /v1/services/{ServiceName}/move", ServiceMove.Checked)
+        {
+            EmptyBody = new(), Role = AccessRole.Operate,
+        };
 
     /// <summary>Stop a service, and detach its volumes</summary>
     /// <value>The service</value>
     public static Endpoint<ServiceMove, ServiceView> StopService { get; } =
-        new($"POST /v1/services/{ServiceName}/stop", ServiceMove.Checked) { EmptyBody = new() };
+        new($"POST /v1/services/{ServiceName}/stop", ServiceMove.Checked)
+        {
+            EmptyBody = new(), Role = AccessRole.Operate,
+        };
 
     /// <summary>Give a stopped service a host</summary>
     /// <value>The service, which is starting</value>
     public static Endpoint<ServiceMove, ServiceView> StartService { get; } =
-        new($"POST /v1/services/{ServiceName}/start", ServiceMove.Checked) { EmptyBody = new() };
+        new($"POST /v1/services/{ServiceName}/start", ServiceMove.Checked)
+        {
+            EmptyBody = new(), Role = AccessRole.Operate,
+        };
 
     /// <summary>Suspend a service's checks and automatic moves</summary>
     /// <value>The service</value>
     public static Endpoint<Nothing, ServiceView> PauseService { get; } =
-        new($"POST /v1/services/{ServiceName}/pause");
+        new($"POST /v1/services/{ServiceName}/pause") { Role = AccessRole.Operate };
 
     /// <summary>End a service's pause, and start those of its units that do not run</summary>
     /// <value>The service</value>
     public static Endpoint<Nothing, ServiceView> ResumeService { get; } =
-        new($"POST /v1/services/{ServiceName}/resume");
+        new($"POST /v1/services/{ServiceName}/resume") { Role = AccessRole.Operate };
 
     /// <summary>Stop a service and delete it; its volumes stay, detached</summary>
     /// <value>The service is deleted</value>

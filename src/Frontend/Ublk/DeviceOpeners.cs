@@ -31,11 +31,18 @@ public static class DeviceOpeners
             ? $"process {id} ({TextOf($"/proc/{id}/comm")})" : null;
     }
 
-    private static int? FindProcess(Func<string, bool> isWanted, int? ignored = null) => (
-        from process in Directory.EnumerateDirectories("/proc")
-        let id = int.TryParse(Path.GetFileName(process), out int number) ? number : (int?)null
-        where id is not null && id != ignored && isWanted(process)
-        select id).FirstOrDefault();
+    private static int? FindProcess(Func<string, bool> isWanted, int? ignored = null)
+    {
+        foreach (string process in Directory.EnumerateDirectories("/proc"))
+        {
+            if (int.TryParse(Path.GetFileName(process), out int id) && id != ignored && isWanted(process))
+            {
+                return id;
+            }
+        }
+
+        return null;
+    }
 
     // Numbers are compared, because a container opens a device under a name of its own.
     private static string? Find(string disk, int? ignoredProcess)

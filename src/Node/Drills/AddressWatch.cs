@@ -1,5 +1,5 @@
 using System.Net;
-using Ublk.Node.Services;
+using Ublk.Node.Services.Host;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Drills;

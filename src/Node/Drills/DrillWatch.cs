@@ -87,7 +87,7 @@ internal sealed class DrillWatch(DrillContext services, OpenDrill drill, long be
     [
         .. _nodes.Select(node => RepeatAsync(() => LookAsync(node), s_period, ending)),
         RepeatAsync(LookAtClusterAsync, s_period, ending),
-        Service is null ? Task.CompletedTask : RepeatAsync(Service.ProbeAsync, ServiceWatch.Pause, ending),
+        .. Service is null ? [] : (Task[])[RepeatAsync(Service.ProbeAsync, ServiceWatch.Pause, ending)],
         RepeatAsync(() => Task.Run(Judge, CancellationToken.None), s_judgePeriod, ending),
     ]);
 

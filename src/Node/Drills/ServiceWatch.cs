@@ -1,7 +1,7 @@
 using System.Net;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Drills.Reports;
-using Ublk.Node.Services;
+using Ublk.Node.Services.Host;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Drills;

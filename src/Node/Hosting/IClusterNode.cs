@@ -5,7 +5,7 @@ using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
 using Ublk.Node.Peers;
-using Ublk.Node.Services;
+using Ublk.Node.Services.Host;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
 

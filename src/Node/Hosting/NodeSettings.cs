@@ -9,6 +9,7 @@ using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Node.Logging;
+using Ublk.Node.Services.Host;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
 using Ublk.Uring;
@@ -103,6 +104,9 @@ internal sealed record NodeSettings
 
     /// <summary>Where systemd finds the units that the daemon writes for services.</summary>
     public string UnitDirectory { get; init; } = UsualUnitDirectory;
+
+    public ServiceSettings Services =>
+        new(Run, UnitDirectory, ServiceUnits, ServiceMounts, DefaultConfiguration);
 
     /// <summary>Lifetime of the node certificates that this node issues.</summary>
     public required TimeSpan CertificateLife { get; init; }

@@ -10,7 +10,7 @@ using Ublk.Frontend.Ublk;
 using Ublk.Node.Disks;
 using Ublk.Node.Logging;
 using Ublk.Node.Peers;
-using Ublk.Node.Services;
+using Ublk.Node.Services.Host;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
 using Ublk.Node.Volumes.Devices;
@@ -48,7 +48,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         Metadata = metadata;
         Credentials = credentials;
         Storage = new NodeStorage(this);
-        ServiceManager = new SystemdManager(settings, host.HasDevices, host.Time);
+        ServiceManager = new SystemdManager(settings.Services, host.HasDevices, host.Time);
         Peers = peers;
         Control = control;
         Certifier = certifier;

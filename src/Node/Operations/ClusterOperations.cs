@@ -1,7 +1,6 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Admin;
 using Ublk.Node.Hosting;
-using Ublk.Node.Services;
 
 namespace Ublk.Node.Operations;
 
@@ -42,8 +41,6 @@ internal sealed class ClusterOperations
 
     public VolumeChangeService Changes { get; }
 
-    public ServiceOperations Services => new(Cluster);
-
     public void Map(AdminRoutes routes)
     {
         Status.Map(routes);
@@ -52,7 +49,6 @@ internal sealed class ClusterOperations
         Volumes.Map(routes);
         new AttachmentService(Cluster, _events).Map(routes);
         Changes.Map(routes);
-        Services.Map(routes);
         new UpgradeService(Cluster, Status, Jobs, _time).Map(routes);
     }
 }

@@ -116,6 +116,13 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
             return plan.View;
         }
 
+        if (plan.Volume.Attachment?.Service is { } service)
+        {
+            throw CommandException.Unchanged(
+                $"service {service} uses volume {volume}, and may remember writes that would be lost",
+                $"stop it first, and start it afterwards: qublk service stop {service} --force");
+        }
+
         // The replicas were asked after the metadata was read, and the writer may have regrouped between.
         if ((await cluster.ReadVolumeAsync(volume, cancellationToken)).Configuration !=
             plan.Volume.Configuration)

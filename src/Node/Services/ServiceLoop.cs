@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
+using Ublk.Node.Services.Host;
 using Ublk.Uring;
 
 namespace Ublk.Node.Services;

@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Hosting;
 using Ublk.Node.Operations;
+using Ublk.Node.Services.Host;
 
 namespace Ublk.Node.Services;
 
@@ -143,9 +144,9 @@ internal sealed class ServiceRunner(string name, ClusterAccess cluster, IService
         return lease;
     }
 
-    private Task<TimeSpan> LeaseOfAsync(VolumeRecord volume) =>
+    private async Task<TimeSpan> LeaseOfAsync(VolumeRecord volume) =>
         Node.FindServed(volume.Name) is { IsServed: true, Loss: null } served && served.Id == volume.Id
-            ? served.LeaseLeftAsync() : Task.FromResult(TimeSpan.Zero);
+            ? await served.LeaseLeftAsync() : TimeSpan.Zero;
 
     private Work Next(
         ServiceRecord? service, ServiceRecord? own, LocalStart? start, bool mustStop, bool hasLease)

@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
+using Ublk.Node.Services;
 using static Ublk.Node.Upkeep.Decision;
 
 namespace Ublk.Node.Upkeep;
@@ -37,7 +38,8 @@ internal static class NodePlans
         if (volume.Attachment?.Service is { } service)
         {
             return goal.Act(ActionKind.MoveVolume, $"moving service {service} to another node",
-                (operations, ended) => operations.Services.MoveAsync(service, new(), from.Node, ended));
+                (operations, ended) =>
+                    new ServiceOperations(operations.Cluster).MoveAsync(service, new(), from.Node, ended));
         }
 
         // The work that needs a temporary attachment makes another one elsewhere.

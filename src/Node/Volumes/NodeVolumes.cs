@@ -274,8 +274,13 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     public async Task LeaveAsync()
     {
         await _changes.DrainAsync();
-        await Task.WhenAll(All.Select(one => _changes.RunAsync(
-            one.Name, () => Find(one.Name) == one ? one.LeaveAsync() : Task.CompletedTask)));
+        await Task.WhenAll(All.Select(one => _changes.RunAsync(one.Name, async () =>
+        {
+            if (Find(one.Name) == one)
+            {
+                await one.LeaveAsync();
+            }
+        })));
     }
 
     /// <summary>An attachment, by its volume's name and ID.</summary>

@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.Replication.Snapshots;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
@@ -17,19 +18,20 @@ internal sealed class OwnRequest(
     private readonly PayloadPool? _pool = local.Pool;
     private IoBuffer _memory;
 
-    public Task<BlockStatus> Ended => _ended.Task;
+    private Task<BlockStatus> Ended => _ended.Task;
 
-    public void Start()
+    /// <summary>Submits it, and waits for its end or for the limit. Any thread.</summary>
+    public async Task<BlockStatus> RunAsync(TimeSpan limit, TimeProvider time, CancellationToken ended)
     {
-        if (!TryContinue())
+        await local.Loop.InvokeAsync(Start);
+        await Task.WhenAny(Ended, gone).WaitAtMostAsync(limit, time, ended);
+        if (!Ended.IsCompleted)
         {
-            _pool!.Wait(this);
+            await local.Loop.InvokeAsync(Drop);
         }
-    }
 
-    // If it still waits for memory, it will not copy the caller's bytes.
-    public void Drop() =>
-        _ended.TrySetResult(gone.IsCompleted ? BlockStatus.Gone : BlockStatus.TimedOut);
+        return await Ended;
+    }
 
     public bool TryContinue()
     {
@@ -66,4 +68,16 @@ internal sealed class OwnRequest(
 
         _ = _ended.TrySetResult(status);
     }
+
+    private void Start()
+    {
+        if (!TryContinue())
+        {
+            _pool!.Wait(this);
+        }
+    }
+
+    // If it still waits for memory, it will not copy the caller's bytes.
+    private void Drop() =>
+        _ended.TrySetResult(gone.IsCompleted ? BlockStatus.Gone : BlockStatus.TimedOut);
 }

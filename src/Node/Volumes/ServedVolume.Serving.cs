@@ -16,9 +16,6 @@ internal sealed partial class ServedVolume
     private static readonly TimeSpan s_askLimit = TimeSpan.FromMilliseconds(300);
     private static readonly TimeSpan s_releasePause = TimeSpan.FromMilliseconds(150);
 
-    private long _startFailedAt;
-    private bool _mayRetry;
-
     private IsolationWatch Isolation => field ??= new(_host, _local, _isResumed);
 
     private async Task ServeAsync(CancellationToken cancellationToken)
@@ -121,7 +118,7 @@ internal sealed partial class ServedVolume
     {
         try
         {
-            _ = await TryStartAsync(ClaimAsync);
+            _ = await _attempts.TryAsync(ClaimAsync);
         }
         catch (OperationCanceledException) when (_ending.IsCancellationRequested)
         {
@@ -175,7 +172,7 @@ internal sealed partial class ServedVolume
 
     private async Task ResumeFrontendsAsync()
     {
-        _mayRetry = true;
+        _attempts.MayRepeat = true;
         await StartFrontendsAsync();
         _attachment.RecordResumption($"in epoch {_local.Target?.Epoch}{_frontends.Describe()}");
     }
@@ -188,35 +185,14 @@ internal sealed partial class ServedVolume
 
     private async Task StandByAsync()
     {
-        if (await TryStartAsync(_handover.StandByAsync))
+        if (await _attempts.TryAsync(_handover.StandByAsync))
         {
-            _standbyStart = TryStartAsync(async () =>
+            _standbyStart = _attempts.TryAsync(async () =>
             {
                 await StartFrontendsAsync();
                 _attachment.Tell(EventKinds.Resumed,
                     $"volume {Name} is shared with this node again{_frontends.Describe()}");
             });
-        }
-    }
-
-    private async Task<bool> TryStartAsync(Func<Task> step)
-    {
-        try
-        {
-            await step();
-            return true;
-        }
-        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
-        {
-            if (_startProblem is null)
-            {
-                _attachment.Tell(EventKinds.ResumeFailed,
-                    $"volume {Name} is attached here, but its device or NBD export did not start: " +
-                    $"{failure.Message}; see 'qublk volume explain {Name}'");
-            }
-
-            (_startProblem, _startFailedAt) = (failure.Message, _host.Time.GetTimestamp());
-            return false;
         }
     }
 
@@ -228,7 +204,7 @@ internal sealed partial class ServedVolume
     private async Task StartFrontendsAsync()
     {
         await _frontends.StartAsync(_local.Loop, _local.Limiter!, _local.Pool!);
-        (IsServed, _startProblem) = (true, null);
+        (IsServed, _attempts.Problem) = (true, null);
         _users.Want();
         StartHookIfDue();
     }
@@ -291,23 +267,12 @@ internal sealed partial class ServedVolume
 
                 Task due = await StepAsync(state);
                 using var looked = CancellationTokenSource.CreateLinkedTokenSource(ending);
-                await Task.WhenAny(due, UntilConcernedAsync(state, looked.Token));
+                await Task.WhenAny(due, _host.UntilConcernedAsync(Name, state, looked.Token));
                 await looked.CancelAsync();
             }
         }
         catch (OperationCanceledException) when (ending.IsCancellationRequested)
         {
-        }
-    }
-
-    // A step wakes the volume's loop several times, which the changes of other volumes must not cause.
-    private async Task UntilConcernedAsync(ClusterState seen, CancellationToken cancellationToken)
-    {
-        VolumeRecord? volume = seen.Volume(Name);
-        ClusterState state = seen;
-        while (ReferenceEquals(state.Volume(Name), volume) && ReferenceEquals(state.Nodes, seen.Nodes))
-        {
-            state = await _host.Metadata.ChangedAsync(state.Revision, cancellationToken);
         }
     }
 
@@ -319,10 +284,9 @@ internal sealed partial class ServedVolume
         try
         {
             await _frontends.ReapDeviceAsync();
-            if (_mayRetry && _startProblem is not null && !_local.IsReleased &&
-                _host.Time.GetElapsedTime(_startFailedAt) >= s_restPause)
+            if (_attempts.IsDue && !_local.IsReleased)
             {
-                _ = await TryStartAsync(ResumeFrontendsAsync);
+                _ = await _attempts.TryAsync(ResumeFrontendsAsync);
             }
 
             if (state.Volume(Name) is { } volume)

@@ -30,11 +30,11 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
     private readonly ConfigurationFollower _follower;
     private readonly VolumeHandover _handover;
     private readonly VolumeUsers _users;
+    private readonly FrontendAttempts _attempts;
     private Task _following = Task.CompletedTask;
     private Task _standbyStart = Task.CompletedTask;
     private long _filledBytes;
     private bool _isResumed;
-    private string? _startProblem;
 
     private ServedVolume(VolumeServices host, PeerAttachRequest peerRequest, string id)
     {
@@ -46,6 +46,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
         _follower = new ConfigurationFollower(host, _attachment, _local, _frontends);
         _handover = new VolumeHandover(host, _attachment, _local);
         _users = new VolumeUsers(host, peerRequest, _frontends);
+        _attempts = new FrontendAttempts(_attachment, peerRequest.Volume, host.Time);
         Scrubber = new VolumeScrubber(host, _attachment, _local);
     }
 
@@ -207,7 +208,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
             : WriterReport.NotBegun(Name, _attachment.Epochs.First);
 
         // A new device may be waiting for a lost quorum, which is diagnosed only for a serving writer.
-        bool areFrontendsStarting = !IsServed && _startProblem is null && !report.LacksLease;
+        bool areFrontendsStarting = !IsServed && _attempts.Problem is null && !report.LacksLease;
         return report with
         {
             Stage = report.Stage switch
@@ -216,7 +217,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
                 PrimaryStage.Serving when areFrontendsStarting => PrimaryStage.Starting,
                 var stage => stage,
             },
-            Problem = _attachment.Loss ?? report.Problem ?? _frontends.DeviceEnd?.Reason ?? _startProblem,
+            Problem = _attachment.Loss ?? report.Problem ?? _frontends.DeviceEnd?.Reason ?? _attempts.Problem,
             HookProblem = _users.Problem,
             Device = _frontends.Device,
             DeviceSizeBytes = _frontends.StuckDeviceBytes,
@@ -242,15 +243,8 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
         CancellationToken cancellationToken)
     {
         _ = Interlocked.Add(ref _filledBytes, operation == BlockOperation.Read ? 0 : range.LengthBytes);
-        var request = new OwnRequest(_local, Gone, operation, range, bytes);
-        await _local.Loop.InvokeAsync(request.Start);
-        await Task.WhenAny(request.Ended, Gone).WaitAtMostAsync(limit, _host.Time, cancellationToken);
-        if (!request.Ended.IsCompleted)
-        {
-            await _local.Loop.InvokeAsync(request.Drop);
-        }
-
-        return await request.Ended;
+        return await new OwnRequest(_local, Gone, operation, range, bytes)
+            .RunAsync(limit, _host.Time, cancellationToken);
     }
 
     /// <summary>Releases the volume and records the detach in the metadata.</summary>

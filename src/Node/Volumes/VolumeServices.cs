@@ -81,4 +81,18 @@ internal sealed record VolumeServices
             return null;
         }
     }
+
+    /// <summary>
+    /// Waits for a change of one volume or of the nodes. A step wakes the volume's loop several times, which
+    /// the changes of other volumes must not cause.
+    /// </summary>
+    public async Task UntilConcernedAsync(string name, ClusterState seen, CancellationToken cancellationToken)
+    {
+        VolumeRecord? volume = seen.Volume(name);
+        ClusterState state = seen;
+        while (ReferenceEquals(state.Volume(name), volume) && ReferenceEquals(state.Nodes, seen.Nodes))
+        {
+            state = await Metadata.ChangedAsync(state.Revision, cancellationToken);
+        }
+    }
 }

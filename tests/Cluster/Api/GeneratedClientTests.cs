@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Ublk.ControlPlane.Identity;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Services;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Api;
@@ -17,8 +18,13 @@ public sealed class GeneratedClientTests
         Assert.SkipUnless(Directory.Exists(Path.Combine(s_folder, "node_modules")),
             "the generated client needs nodejs and its packages: npm ci --prefix tests/Api");
         _ = await RunAsync("npm", "run", "build", "--prefix", s_folder, "--no-update-notifier");
-        await using TestCluster cluster = await TestCluster.PrepareAsync(
-            4, node => (node.Settings["remote"], node.Settings["drills"]) = ("on", "volume"));
+        await using TestCluster cluster = await TestCluster.PrepareAsync(4, node =>
+        {
+            (node.Settings["remote"], node.Settings["drills"]) = ("on", "volume");
+            node.Program = [.. new TestSystemd(node).Variables, .. node.Program];
+        });
+        await using TestSystemd alpha = new(cluster.Alpha), beta = new(cluster.Beta);
+        await Task.WhenAll(alpha.StartAsync(), beta.StartAsync());
         string scene = JsonSerializer.Serialize(new
         {
             daemons = cluster.Nodes.Select(node => new

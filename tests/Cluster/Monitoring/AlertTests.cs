@@ -3,6 +3,7 @@ using System.Text.RegularExpressions;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Services;
 using Ublk.Tests.Cluster.Snapshots;
 using Ublk.Tests.Cluster.Standbys;
 using Xunit;

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Findings;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Services;
@@ -48,6 +49,8 @@ public sealed class ServiceTests
         await gamma.StartAsync();
         await cluster.SettleAsync();
         _ = Assert.Single(cluster[gamma].Starts);
+        Assert.Contains(
+            "service-running", (await gamma.DoAsync("service", "explain", "web", "--json")).Output);
 
         gamma.Freeze();
         TestNode next = await cluster.NextHostAsync(gamma);
@@ -73,8 +76,7 @@ public sealed class ServiceTests
         hasWitness: true);
 
     [Fact]
-    public Task AFailedServiceIsTriedElsewhereAndMaintenanceMovesItWhole() =>
-        ServiceCluster.RunAsync(async cluster =>
+    public Task AFailureAndMaintenanceMoveTheWholeService() => ServiceCluster.RunAsync(async cluster =>
     {
         (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
         await cluster.CreateAsync(alpha);
@@ -82,7 +84,7 @@ public sealed class ServiceTests
         _ = await alpha.AskAsync("service", "move", "web", "beta", "--no-wait");
         TestNode host = await cluster.NextHostAsync(beta);
         Assert.NotEmpty(cluster[beta].Starts);
-        Assert.Contains("has failed on node beta", (await alpha.DoAsync("service", "explain", "web")).Output);
+        _ = await alpha.FindingAsync("wal", "service-failed-before");
 
         File.Delete(cluster[beta].Broken);
         await cluster.SettleAsync();
@@ -91,7 +93,30 @@ public sealed class ServiceTests
         TestNode next = await cluster.NextHostAsync(host);
         await TestCluster.UntilServedAsync(next, "wal", next);
         Assert.False(await cluster[host].IsActiveAsync("app"));
+        _ = await alpha.FindingAsync("data", "service-node-unfit");
     });
+
+    [Fact]
+    public Task AServiceThatCanGoNowhereStaysAndIsTriedAgain() => ServiceCluster.RunAsync(
+        async cluster =>
+        {
+            TestNode alpha = cluster.Alpha;
+            await cluster.CreateAsync(alpha);
+            await alpha.DoAsync("node", "cordon", "beta");
+            _ = await alpha.FindingAsync("data", "service-no-spare");
+            Assert.Contains("cannot move", (await alpha.AskAsync("service", "move", "web")).Error);
+            await File.WriteAllTextAsync(cluster[alpha].Broken, "");
+            (await cluster[alpha].AskAsync("kill", "app")).Done();
+            _ = await alpha.FindingAsync("data", "service-failed");
+            File.Delete(cluster[alpha].Broken);
+            Assert.Equal(alpha, await cluster.NextHostAsync(cluster.Beta));
+
+            await alpha.DoAsync("service", "stop", "web");
+            _ = await alpha.FindingAsync("data", "service-stopped");
+            await alpha.DoAsync("service", "start", "web");
+            Assert.Equal([alpha], await cluster.HoldersAsync());
+        },
+        hasWitness: true);
 
     [Fact]
     public Task APausedServiceIsLeftAloneAndAFileDescribesIt() => ServiceCluster.RunAsync(async cluster =>
@@ -115,6 +140,8 @@ public sealed class ServiceTests
         await alpha.DoAsync("service", "pause", "web");
         (await cluster[alpha].AskAsync("stop", "app")).Done();
         Assert.Contains("is paused", (await alpha.AskAsync("status")).Output);
+        _ = await alpha.FindingAsync("data", "service-paused");
+        _ = await alpha.FindingAsync("data", "service-not-running");
         await alpha.DoAsync("service", "resume", "web");
         Assert.True(await cluster[alpha].IsActiveAsync("app"));
 

@@ -7,7 +7,7 @@ using Ublk.Node;
 using Ublk.Node.Admin;
 using Ublk.Node.Hosting;
 using Ublk.Node.Peers;
-using Ublk.Node.Services;
+using Ublk.Node.Services.Host;
 using Ublk.Node.Volumes;
 
 namespace Ublk.ControlSim;

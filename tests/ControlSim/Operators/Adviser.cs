@@ -85,17 +85,22 @@ internal static partial class Adviser
         };
     }
 
-    // A refusal may ask for the word that another node is off.
+    // A refusal may ask for the word that another node is off, or for the stop of a service.
     private static async Task AcceptLossAsync(Step step, string volume, LossRequest request)
     {
         try
         {
             _ = await step.CallAsync(VolumeApi.AcceptLoss.For(volume), request);
         }
-        catch (CommandException refusal) when (refusal.Message.Split(" --is-off ") is [_, var node])
+        catch (CommandException refusal) when (refusal.Message.Split(" --is-off ") is [_, var node] &&
+            !request.Off.Contains(node))
         {
-            _ = await step.CallAsync(
-                VolumeApi.AcceptLoss.For(volume), request with { Off = [.. request.Off, node] });
+            await AcceptLossAsync(step, volume, request with { Off = [.. request.Off, node] });
+        }
+        catch (CommandException refusal) when (refusal.Message.Split(": qublk service ") is [_, var stop])
+        {
+            await TypeAsync(step, ["service", .. stop.Split(' ')]);
+            _ = await step.CallAsync(VolumeApi.AcceptLoss.For(volume), request);
         }
     }
 

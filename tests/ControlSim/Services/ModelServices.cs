@@ -1,4 +1,4 @@
-using Ublk.Node.Services;
+using Ublk.Node.Services.Host;
 
 namespace Ublk.ControlSim;
 

@@ -26,6 +26,7 @@ public sealed class RepeatableCommandTests
         "upgrade plan", "upgrade check", "snapshot list", "snapshot show", "backup diff", "standby list",
         "snapshot schedule show", "backup schedule show", "backup list", "backup verify", "disk list",
         "snapshot schedule list", "backup schedule list", "csi probe", "csi unused", "job list",
+        "service list", "service explain",
     ];
 
     private static readonly Dictionary<string, Command> s_commands =

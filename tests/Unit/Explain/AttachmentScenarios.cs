@@ -91,7 +91,7 @@ internal static class AttachmentScenarios
         new("no-frontend", "healthy", Healthy
             .Record(record => record with { Attachment = record.Attachment! with { IsDevice = false } })
             .View(view => view with { Attachment = view.Attachment! with { Device = null } })),
-        new("frontend-missing", "healthy", Healthy.View(view => view with
+        new("frontend-missing", "degraded", Healthy.View(view => view with
         {
             Attachment = view.Attachment! with { Device = null, Problem = "no module\nublk_drv" },
         })),

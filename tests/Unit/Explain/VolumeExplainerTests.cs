@@ -65,6 +65,7 @@ public sealed class VolumeExplainerTests
     {
         var seen = VolumeScenario.All
             .SelectMany(scenario => VolumeExplainer.Explain(scenario.Story.Facts))
+            .Concat(ServiceCauses.Of(ServiceScenarios.Running))
             .Select(finding => finding.Code).ToHashSet(StringComparer.Ordinal);
         Assert.Equal(
             ExplanationRules.Codes.Order(StringComparer.Ordinal), seen.Order(StringComparer.Ordinal),
@@ -79,6 +80,7 @@ public sealed class VolumeExplainerTests
             .Where(file => file.StartsWith("tests/Unit/Operations/", StringComparison.Ordinal) ||
                 file.StartsWith("tests/Cluster/Snapshots/", StringComparison.Ordinal) ||
                 file.StartsWith("tests/Cluster/Safeguards/", StringComparison.Ordinal) ||
+                file.StartsWith("tests/Cluster/Services/", StringComparison.Ordinal) ||
                 file.StartsWith("tests/Cluster/Nvme/", StringComparison.Ordinal) ||
                 file.StartsWith("tests/Cluster/Standbys/", StringComparison.Ordinal) ||
                 file.StartsWith("tests/Cluster/Findings/", StringComparison.Ordinal))

@@ -8,6 +8,6 @@ internal sealed record VolumeScenario(string Name, string Health, FactsBuilder S
     public static IReadOnlyList<VolumeScenario> All { get; } =
     [
         .. AttachmentScenarios.All, .. ReplicaScenarios.All, .. ClusterScenarios.All, .. WitnessScenarios.All,
-        .. StandbyScenarios.All, .. NvmeScenarios.All,
+        .. StandbyScenarios.All, .. NvmeScenarios.All, .. ServiceScenarios.All,
     ];
 }

@@ -13,6 +13,7 @@ public sealed class CommandMemberTests
     // The new members that need no level, each with the reason.
     private static readonly Dictionary<string, string> s_droppable = new(StringComparer.Ordinal)
     {
+        ["AttachmentRecord.service"] = "It is set only once a service has raised the level.",
         ["EndJobStep.atMs"] = "No command's effect depends on it.",
         ["JobRecord.endedAtMs"] = "No command's effect depends on it.",
         ["JobRecord.checksStop"] = "A level would keep an upgrade from using maintenance.",

@@ -15,7 +15,8 @@ public sealed partial class ModuleTests
         "ControlPlane.Raft", "ControlPlane.Metadata", "ControlPlane.Identity", "ControlPlane.Contracts",
         "ControlPlane.Client", "ControlPlane.Control", "ControlPlane.Explain",
         "Node.Audit", "Node.Logging", "Node.Disks", "Node.Volumes", "Node.Peers", "Node.Snapshots.Storage",
-        "Node.Admin", "Node.Hosting", "Node.Operations", "Node.Access", "Node.Upkeep", "Node.Snapshots",
+        "Node.Services.Host", "Node.Admin", "Node.Hosting", "Node.Operations", "Node.Services", "Node.Access",
+        "Node.Upkeep", "Node.Snapshots",
         "Node.Replicas", "Node.Standbys", "Node.Damage", "Node.Drills", "Node.Monitoring",
         "Node",
     ];

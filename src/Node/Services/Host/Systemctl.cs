@@ -1,7 +1,7 @@
 using System.ComponentModel;
 using Ublk.Common;
 
-namespace Ublk.Node.Services;
+namespace Ublk.Node.Services.Host;
 
 /// <summary>What systemd says of a unit. The values are those of 'systemctl show'.</summary>
 internal sealed record UnitFacts(

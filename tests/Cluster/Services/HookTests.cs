@@ -2,7 +2,7 @@ using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Xunit;
 
-namespace Ublk.Tests.Cluster;
+namespace Ublk.Tests.Cluster.Services;
 
 /// <summary>Hooks that fail or hang. One fails while "hook.fail-VERB" exists beside it.</summary>
 public sealed class HookTests

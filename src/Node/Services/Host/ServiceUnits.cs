@@ -2,7 +2,7 @@ using System.Diagnostics;
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 
-namespace Ublk.Node.Services;
+namespace Ublk.Node.Services.Host;
 
 /// <summary>
 /// The systemd units of a valid service. All require its target, so one stop ends them in reverse order, and
@@ -28,7 +28,7 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
     /// <summary>The text of each file, by its path in a directory of units.</summary>
     public IEnumerable<(string Path, string Text)> All()
     {
-        string header = $"# Written by qublk for service {name}.\n[Unit]\n";
+        string header = $"# The daemon writes this file for service {name}.\n[Unit]\n";
         yield return (Target, header + $"""
             Description=qublk: service {name} on this host, with {string.Join(' ', service.Volumes)}
             After=qublk.service

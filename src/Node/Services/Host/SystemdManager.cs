@@ -2,16 +2,21 @@ using System.Net;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Node.Hosting;
 using Ublk.Node.Volumes;
 
-namespace Ublk.Node.Services;
+namespace Ublk.Node.Services.Host;
+
+/// <summary>What a node's settings say about services.</summary>
+/// <param name="File">Where an operator changes them.</param>
+internal sealed record ServiceSettings(
+    string Run, string UnitDirectory, IReadOnlyList<string> ServiceUnits, IReadOnlyList<string> ServiceMounts,
+    string File);
 
 /// <summary>
 /// Runs services through this host's systemd. Any thread; one change of a service at a time.
 /// </summary>
 /// <param name="hasDevices">Whether this node can create block devices.</param>
-internal sealed class SystemdManager(NodeSettings settings, bool hasDevices, TimeProvider time)
+internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, TimeProvider time)
     : IServiceManager
 {
     // Two checks in a row, so that a stop and a start by hand are no failure.
@@ -215,7 +220,7 @@ internal sealed class SystemdManager(NodeSettings settings, bool hasDevices, Tim
     private string? RefusalOf(ServiceDefinition service)
     {
         string Advice(string setting) =>
-            $"add it to \"{setting}\" in {NodeSettings.DefaultConfiguration} there, and restart the daemon";
+            $"add it to \"{setting}\" in {settings.File} there, and restart the daemon";
         if (service.AllUnits().Except(settings.ServiceUnits, StringComparer.Ordinal)
             .FirstOrDefault() is { } unit)
         {

@@ -1,7 +1,7 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 
-namespace Ublk.Node.Services;
+namespace Ublk.Node.Services.Host;
 
 /// <summary>That a service was started on this host, and not stopped since. It outlasts the daemon.</summary>
 /// <param name="PlacedAt">That of the record with which it was started.</param>

@@ -1,4 +1,4 @@
-namespace Ublk.Node.Services;
+namespace Ublk.Node.Services.Host;
 
 /// <summary>
 /// The times that keep a floating address on one host. A host has it for a little longer than the leases of

@@ -5,7 +5,7 @@ using Ublk.Frontend.Ublk;
 using Ublk.Node.Volumes;
 using Ublk.Uring;
 
-namespace Ublk.Node.Services;
+namespace Ublk.Node.Services.Host;
 
 /// <summary>
 /// The filesystems of services. Nothing here touches a mounted one, which would hang without a quorum. A

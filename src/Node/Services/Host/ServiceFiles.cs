@@ -6,7 +6,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Volumes;
 using Ublk.Uring.Native;
 
-namespace Ublk.Node.Services;
+namespace Ublk.Node.Services.Host;
 
 /// <summary>What a host remembers of one service until its next boot, for the next daemon.</summary>
 internal sealed class ServiceFiles(string runDirectory, string name)

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace Ublk.Node.Services;
+namespace Ublk.Node.Services.Host;
 
 internal enum TcpAnswer
 {

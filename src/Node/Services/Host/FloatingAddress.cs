@@ -7,7 +7,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Uring.Native;
 
-namespace Ublk.Node.Services;
+namespace Ublk.Node.Services.Host;
 
 /// <summary>
 /// A service's address on the interface of this host that is in its subnet. It is renewed twice a second, so
