@@ -62,6 +62,8 @@ public sealed class ServiceTests : IDisposable
 
     public void Dispose() => _lab.Dispose();
 
+    private static string ShellIn(string directory) => $"cd {directory}; sleep 1d & shell=$!; cd";
+
     private static async Task UntilAsync(InstallHost host, string command)
     {
         for (long start = Stopwatch.GetTimestamp(); (await host.TypeAsync(command)).Code != 0;)
@@ -115,8 +117,9 @@ public sealed class ServiceTests : IDisposable
             qublk volume create slow --size 64M --limit-iops 10 && qublk volume attach slow &&
             perl -e 'open D, "+<", shift; for $n (0..40) { seek D, $n * 2**20 + 446, 0;
                 print D pack "(x4 C x3 V V)2 x32 n", $n ? (0x83, 8, 8, $n < 40 ? 5 : 0, $n * 2048, 2048)
-                    : (5, 2048, 90000, 0, 0, 0), 0x55AA }' /run/qublk/devices/slow && qublk volume detach slow
+                    : (5, 2048, 90000, 0, 0, 0), 0x55AA }' /run/qublk/devices/slow
             """);
+        await UntilAsync(host, "qublk volume detach slow");
         await host.DoAsync(
             $"p={Daemon}; n=$(ls /sys/block | wc -l); qublk volume attach slow & " +
             "until d=(/sys/block/*); ((${#d[@]} > n)); do :; done; kill -KILL $p; wait");
@@ -143,7 +146,7 @@ public sealed class ServiceTests : IDisposable
     private async Task FreezeAsync(InstallHost host, InstallHost next)
     {
         await RecoverAsync();
-        await host.DoAsync($"systemd-run -q --working-directory /srv/pg sleep 1d; p={Daemon}; kill -STOP $p");
+        await host.DoAsync($"{ShellIn("/srv/pg")}; p={Daemon}; kill -STOP $p");
         await RunsOnAsync(next);
         await host.DoAsync("kill -CONT $p || echo 'the watchdog has ended it'");
     }
@@ -163,11 +166,11 @@ public sealed class ServiceTests : IDisposable
     private async Task MaintainAsync(InstallHost host, InstallHost next)
     {
         await RecoverAsync();
-        await host.DoAsync("systemd-run -q --unit shell --working-directory /srv/pg sleep 1d");
+        await host.DoAsync(ShellIn("/srv/pg"));
         (int code, string output) = await Client.TypeAsync("qublk service move pg");
         Assert.True(code != 0 && output.Contains("sleep", StringComparison.Ordinal), output);
         await RunsOnAsync(host);
-        await host.DoAsync("systemctl stop shell");
+        await host.DoAsync("kill $shell");
         await Client.DoAsync($"qublk node maintain {host.Name}");
         await RunsOnAsync(next);
         await Client.DoAsync($"qublk node maintain {host.Name} --end");
@@ -228,14 +231,15 @@ public sealed class ServiceTests : IDisposable
     private async Task ADeadMountIsNotUsedAgainAsync()
     {
         await Alpha.DoAsync(
-            "t=qublk-volume@legacy.target; echo /run/qublk/devices/legacy /srv/old ext4 " +
+            "t=qublk-volume@legacy.target; echo /run/qublk/devices/legacy /srv/my-db ext4 " +
             "nofail,x-systemd.requires=$t,x-systemd.wanted-by=$t >>/etc/fstab && " +
             "systemctl daemon-reload && qublk volume attach legacy");
-        await UntilAsync(Alpha, "findmnt /srv/old");
-        await Alpha.DoAsync("systemd-run -q --working-directory /srv/old sleep 1d");
+        await UntilAsync(Alpha, "findmnt /srv/my-db");
+        await Alpha.DoAsync(ShellIn("/srv/my-db"));
         await Beta.DoAsync("qublk volume attach legacy --takeover");
-        await UntilAsync(Alpha, "! findmnt /srv/old");
+        await UntilAsync(Alpha, "! findmnt /srv/my-db");
         await UntilAsync(Beta, "qublk volume move legacy alpha");
-        await UntilAsync(Alpha, "findmnt /srv/old && touch /srv/old/new && sync /srv/old/new");
+        await UntilAsync(Alpha, "findmnt /srv/my-db && touch /srv/my-db/new && sync /srv/my-db/new");
+        await Alpha.DoAsync("/etc/qublk/volume-hook start legacy");
     }
 }

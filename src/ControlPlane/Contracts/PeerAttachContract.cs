@@ -38,6 +38,9 @@ internal sealed record PeerAttachRequest
     /// <summary>Whether the node that has the volume keeps it, and the two share it.</summary>
     public bool IsShare { get; init; }
 
+    /// <summary>True if a service is about to use the volume, so that the hook starts nothing.</summary>
+    public bool? IsForService { get; init; }
+
     /// <summary>Builds a request with the frontends of an earlier attachment.</summary>
     /// <param name="volume">Its name.</param>
     /// <param name="before">Its attachment.</param>

@@ -51,7 +51,8 @@ internal sealed class ServicePlacement(
             return default;
         }
 
-        if (report.Stage == ServiceStage.Failed)
+        // A new definition needs a stop, too.
+        if (report.Stage is ServiceStage.Failed or ServiceStage.StopFailed)
         {
             return Evict($"{report.Problem}");
         }
@@ -148,7 +149,7 @@ internal sealed class ServicePlacement(
             ranks.Add([.. ranked]);
         }
 
-        IReadOnlyList<uint> failed = service.FailedHostsAt(moment.State, moment.UnixMs);
+        IReadOnlyList<uint> failed = service.FailedHostsAt(moment.UnixMs);
         string? UnfitnessOf(NodeRecord node) => avoidsFailed && failed.Contains(node.Id)
             ? "has failed to run it within the last hour"
             : ServiceStatus.UnfitnessIn(watch.BeatOf(node.Id)!.Services, service);

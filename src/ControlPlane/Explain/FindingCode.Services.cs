@@ -13,7 +13,7 @@ internal static partial class FindingCode
 
     /// <summary>A unit, a mount or the check of the service has failed on its host.</summary>
     /// <remarks>
-    /// The cluster tries other nodes. If none is left, remove the cause; the host tries again every 30 s.
+    /// The cluster tries other nodes. If none is left, remove the cause; the host keeps trying.
     /// </remarks>
     public const string ServiceFailed = "service-failed";
 

@@ -144,9 +144,9 @@ internal sealed class VolumeImpact(VolumeFacts before)
 
         string? host = before.Nodes.FirstOrDefault(node => node.Id == next.Node)?.Name;
         int seconds = (int)Math.Ceiling((next.AfterMs + AttachMs + excludeMs) / 1000.0);
+        string starts = volume.Attachment!.Service is { } service ? $"starts service {service}, and " : "";
         return new VolumeFateView(volume.Name, WhatIfOutcome.FailsOver, $"pauses about {seconds} s, then " +
-            (host is null ? "its scheduler can attach it to another node" : $"node {host} serves it") +
-            (volume.Attachment!.Service is { } service ? $", and starts service {service}" : ""))
+            (host is null ? "its scheduler can attach it to another node" : $"node {host} {starts}serves it"))
         {
             NextNode = host, PauseSeconds = seconds,
         };

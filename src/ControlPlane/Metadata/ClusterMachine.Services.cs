@@ -120,7 +120,7 @@ internal static partial class ClusterMachine
 
         // A planned move shows that the service is not flapping, so the pauses between failovers begin anew.
         bool isPlanned = parts is [] or [{ Reason: null }, ..];
-        IReadOnlyList<uint> failed = isPlanned ? [] : service.FailedHostsAt(state, parts[0].NowMs);
+        IReadOnlyList<uint> failed = isPlanned ? [] : service.FailedHostsAt(parts[0].NowMs);
         ClusterState free = WithVolumes(state, service, volume => volume with
         {
             Attachment = parts.Count == 0 ? null : volume.Attachment! with { Service = null },
@@ -140,6 +140,8 @@ internal static partial class ClusterMachine
                 PlacedAt = state.Revision + 1, Departure = null, Refusal = null,
                 HasLeftInOrder = place.HasLeftInOrder,
                 FailedHosts = service.Departure?.Failure is null ? failed : [.. failed.Union([host])],
+                FailedAtMs =
+                    service.Departure?.Failure is null || isPlanned ? service.FailedAtMs : parts[0].NowMs,
             });
     }
 

@@ -86,6 +86,9 @@ internal sealed record ServiceRecord
     /// <summary>The nodes on which it has failed since its last planned move.</summary>
     public IReadOnlyList<uint> FailedHosts { get; set; } = [];
 
+    /// <summary>When it last left a host because it had failed there, in Unix milliseconds.</summary>
+    public long FailedAtMs { get; init; }
+
     /// <summary>Revision of the last change.</summary>
     public required ulong Version { get; init; }
 
@@ -102,8 +105,8 @@ internal sealed record ServiceRecord
 
     /// <summary>Failures count for as long as they lengthen the pause between failovers.</summary>
     /// <param name="nowMs">Unix time in milliseconds.</param>
-    public IReadOnlyList<uint> FailedHostsAt(ClusterState state, long nowMs) =>
-        nowMs - state.Volume(FirstVolume)!.Failovers?.LastMs < FailoverRules.QuietMs ? FailedHosts : [];
+    public IReadOnlyList<uint> FailedHostsAt(long nowMs) =>
+        nowMs - FailedAtMs < FailoverRules.QuietMs ? FailedHosts : [];
 }
 
 /// <summary>Adds a stopped service, or replaces the definition of one.</summary>

@@ -37,7 +37,7 @@ internal static class ServiceViews
             ],
             FailedOn =
             [
-                .. service.FailedHostsAt(state, now.ToUnixTimeMilliseconds())
+                .. service.FailedHostsAt(now.ToUnixTimeMilliseconds())
                     .Select(node => state.Node(node)?.Name).OfType<string>(),
             ],
         };

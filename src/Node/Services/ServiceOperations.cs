@@ -123,7 +123,7 @@ internal sealed class ServiceOperations(ClusterAccess cluster)
         var define = new DefineService(request.Name, Version: 0, ServiceRequest.Plain(request));
         RequireAccepted(state, define);
         await new ServiceStarter(cluster, request.Name, define.Definition).RunAsync(
-            request.Node, probesAddress: true,
+            request.Node,
             async () =>
             {
                 CommandAnswer defined = await cluster.ExecuteAsync(define, default);
@@ -138,8 +138,7 @@ internal sealed class ServiceOperations(ClusterAccess cluster)
         if (service.HostIn(state) is not { } host)
         {
             await new ServiceStarter(cluster, name, service.Definition).RunAsync(
-                node, probesAddress: false,
-                () => cluster.ExecuteAsync(new StartService(name, service.Version), default));
+                node, () => cluster.ExecuteAsync(new StartService(name, service.Version), default));
         }
         else if (node is not null && NodeIn(state, node).Id != host)
         {
@@ -162,10 +161,9 @@ internal sealed class ServiceOperations(ClusterAccess cluster)
             RequireAccepted(state, define);
             bool isNewAddress = ServiceRules.ParseAddress(definition.Address)?.Address
                 .Equals(ServiceRules.ParseAddress(service.Definition.Address)?.Address) == false;
-            return state.Node(service.HostIn(state) ?? 0) is { } host &&
-                await new ServiceStarter(cluster, name, definition)
-                    .UnfitnessAsync(host, isNewAddress) is { } problem
-                ? throw CommandException.Unchanged(problem) : define;
+            await new ServiceStarter(cluster, name, definition)
+                .CheckAsync(state.Node(service.HostIn(state) ?? 0), isNewAddress);
+            return define;
         },
         default);
 

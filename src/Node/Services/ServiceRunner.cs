@@ -4,6 +4,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Hosting;
 using Ublk.Node.Operations;
 using Ublk.Node.Services.Host;
+using Ublk.Wire;
 
 namespace Ublk.Node.Services;
 
@@ -17,7 +18,9 @@ internal sealed class ServiceRunner(string name, ClusterAccess cluster, IService
     private static readonly TimeSpan s_checkPause = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_doubtPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_stopPause = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan s_startPause = TimeSpan.FromSeconds(30);
+
+    // A service that is slow to pass its check must not be restarted for ever.
+    private static readonly Backoff s_startPauses = new(TimeSpan.FromSeconds(30), TimeSpan.FromMinutes(5));
 
     // A service that leaves in any case waits no longer for a unit that has no limit of its own.
     private static readonly TimeSpan s_forcedLimit = TimeSpan.FromSeconds(90);
@@ -37,6 +40,7 @@ internal sealed class ServiceRunner(string name, ClusterAccess cluster, IService
     private bool _hasAskedToLeave;
     private bool _hasStopFailed;
     private long _startedAt;
+    private int _retries;
     private long? _troubledAt;
     private ServiceStage _stage = ServiceStage.Starting;
     private string? _problem;
@@ -187,8 +191,8 @@ internal sealed class ServiceRunner(string name, ClusterAccess cluster, IService
             return Work.None;
         }
 
-        if (_startedFor != own.PlacedAt ||
-            (_stage == ServiceStage.Failed && !own.IsPaused && Since(_startedAt) >= s_startPause))
+        if (_startedFor != own.PlacedAt || (_stage == ServiceStage.Failed && !own.IsPaused &&
+            Since(_startedAt) >= s_startPauses.After(_retries + 1)))
         {
             return Work.Start;
         }
@@ -239,11 +243,13 @@ internal sealed class ServiceRunner(string name, ClusterAccess cluster, IService
 
     private async Task<Action> StartAsync(ServiceRecord service, CancellationToken over)
     {
-        string? problem = await manager.StartAsync(service, over);
+        bool isRetry = _startedFor == service.PlacedAt;
+        string? problem = await manager.StartAsync(service, isRetry, over);
         bool isShuttingDown = problem is not null && await manager.IsShuttingDownAsync();
         return () =>
         {
-            if (_startedFor != service.PlacedAt)
+            _retries = isRetry ? _retries + 1 : 0;
+            if (!isRetry)
             {
                 (_stage, _problem, _troubledAt) = (ServiceStage.Starting, null, null);
             }
@@ -267,6 +273,7 @@ internal sealed class ServiceRunner(string name, ClusterAccess cluster, IService
             _troubledAt = trouble is null ? null : _troubledAt ?? cluster.Time.GetTimestamp();
             if (trouble is null)
             {
+                _retries = 0;
                 Enter(ServiceStage.Running, null, EventKinds.ServiceRunning, "runs here");
             }
             else if (_stage != ServiceStage.Failed && Since(_troubledAt!.Value) >= trouble.Patience)

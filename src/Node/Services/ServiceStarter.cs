@@ -14,12 +14,12 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
 {
     /// <param name="wanted">The name of the host; null to choose one.</param>
     /// <param name="commitAsync">Starts the service, once its volumes are attached.</param>
-    public async Task RunAsync(string? wanted, bool probesAddress, Func<Task> commitAsync)
+    public async Task RunAsync(string? wanted, Func<Task> commitAsync)
     {
         ObservedCluster observed = await cluster.ReadAsync(CancellationToken.None, QueryTimeout.Short);
         VolumeRecord[] volumes =
             [.. service.Volumes.Select(one => VolumeIn(observed.State, one.Volume).Filled())];
-        NodeRecord host = await ChooseAsync(HostsFor(observed, volumes, wanted), probesAddress);
+        NodeRecord host = await ChooseAsync(HostsFor(observed, volumes, wanted), probesAddress: true);
         bool hasDevices = observed.ReportOf(host.Id)?.HasDevices != false;
         List<string> attached = [];
         try
@@ -31,10 +31,12 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
                 if (volume.Attachment is not { IsTemporary: false })
                 {
                     attached.Add(volume.Name);
-                    await cluster.AttachAsync(
-                        host,
-                        new() { Volume = volume.Name, IsDevice = hasDevices, Nbd = hasDevices ? null : "" },
-                        CancellationToken.None);
+                    var request = new PeerAttachRequest
+                    {
+                        Volume = volume.Name, IsDevice = hasDevices, Nbd = hasDevices ? null : "",
+                        IsForService = true,
+                    };
+                    await cluster.AttachAsync(host, request, CancellationToken.None);
                 }
 
                 if (part.Mount is not null)
@@ -55,13 +57,11 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
         }
     }
 
-    /// <summary>Returns why a node cannot run the service, as a sentence; null if it can.</summary>
-    public async Task<string?> UnfitnessAsync(NodeRecord node, bool probesAddress)
-    {
-        ServiceFitness answer = await cluster.AskAsync(
-            node.Id, NodeRpcs.CheckService, new(name, service, probesAddress), default);
-        return answer.Problem is { } problem ? $"node {node.Name} {problem}" : null;
-    }
+    /// <summary>Makes sure that its host can run it or, if it has none, that some node can.</summary>
+    public async Task CheckAsync(NodeRecord? host, bool probesAddress) => await ChooseAsync(
+        host is null
+            ? HostsFor(await cluster.ReadAsync(default, QueryTimeout.Short), [], wanted: null) : [host],
+        probesAddress);
 
     private static bool IsBlank(VolumeRecord volume) => volume is { Epoch: 0, Origin: null, Restored: null };
 
@@ -119,12 +119,14 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
         List<string> problems = [];
         foreach (NodeRecord node in hosts)
         {
-            if (await UnfitnessAsync(node, probesAddress) is not { } problem)
+            ServiceFitness answer = await cluster.AskAsync(
+                node.Id, NodeRpcs.CheckService, new(name, service, probesAddress), default);
+            if (answer.Problem is null)
             {
                 return node;
             }
 
-            problems.Add(problem);
+            problems.Add($"node {node.Name} {answer.Problem}");
         }
 
         throw CommandException.Unchanged(problems.FirstOrDefault("no active node answers") +

@@ -36,7 +36,7 @@ internal sealed class VolumeUsers(VolumeServices host, PeerAttachRequest request
         {
             // The operator's hook knows nothing of the drill volume, and must start nothing for a benchmark.
             if (DrillVolume.Is(volume) || request.Nbd == host.Run.BenchSocketOf(request.Volume) ||
-                volume?.Attachment?.Service is not null)
+                request.IsForService == true || volume?.Attachment?.Service is not null)
             {
                 (_isDue, Problem) = (false, null);
             }

@@ -28,11 +28,13 @@ public sealed class HookTests
     });
 
     [Fact]
-    public Task AVolumeLeavesAHostWhoseStartFails() => RunAsync(async cluster =>
+    public Task AFailoverWhoseStartFailsIsTriedElsewhere() => RunAsync(async cluster =>
     {
-        _ = Touch(cluster.Alpha, "fail-start");
-        await AttachAsync(cluster.Alpha, "db", "--failover", "auto");
-        await UntilSaidAsync(await cluster.NextHostAsync("db", cluster.Alpha), "start db");
+        _ = (Touch(cluster.Alpha, "fail-start"), Touch(cluster.Beta, "fail-start"));
+        await AttachAsync(cluster.Gamma, "db", "--failover", "auto");
+        await cluster.Gamma.KillAsync();
+        await Task.WhenAll(
+            UntilSaidAsync(cluster.Alpha, "start db"), UntilSaidAsync(cluster.Beta, "start db"));
     });
 
     [Fact]

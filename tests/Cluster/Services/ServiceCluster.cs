@@ -48,24 +48,35 @@ internal sealed class ServiceCluster(DrillCluster drills, Dictionary<TestNode, T
                     await Task.WhenAll(managers.Values.Select(one => one.DisposeAsync().AsTask()));
                 }
             },
-            node => node.Program = [.. (managers[node] = new(node)).Variables, .. node.Program]);
+            node =>
+            {
+                node.Program = [.. (managers[node] = new(node)).Variables, .. node.Program];
+                HookTests.Install(node);
+            });
     }
 
     public Task CreateAsync(TestNode host) =>
         Alpha.DoAsync(["service", "create", "web", .. Parts, "--node", host.Name]);
 
-    /// <summary>Waits until the service runs on another node than this, and returns that.</summary>
-    public async Task<TestNode> NextHostAsync(TestNode former, TestNode? asked = null)
+    /// <summary>Waits until the service runs on another node than this, and returns its name.</summary>
+    public async Task<string?> RunningElsewhereAsync(TestNode former)
     {
         string? name = null;
         await TestCluster.UntilAsync(
-            asked ?? All.Nodes.First(node => node != former),
+            All.Nodes.First(node => node != former),
             status => status.GetProperty("services")[0] is var service &&
                 service.GetProperty("state").GetString() == "running" &&
                 (name = service.GetProperty("node").GetString()) != former.Name,
             $"the service runs elsewhere than on {former.Name}");
-        TestNode host = All.Nodes.Single(node => node.Name == name);
-        Assert.Equal([host], await HoldersAsync());
+        return name;
+    }
+
+    /// <summary>The same for a service with the address, which only that node may have.</summary>
+    public async Task<TestNode> NextHostAsync(TestNode former)
+    {
+        string? name = await RunningElsewhereAsync(former);
+        TestNode host = Assert.Single(await HoldersAsync());
+        Assert.Equal(name, host.Name);
         return host;
     }
 

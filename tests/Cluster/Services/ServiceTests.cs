@@ -13,6 +13,8 @@ public sealed class ServiceTests
     {
         TestNode alpha = cluster.Alpha;
         await cluster.IpAsync(2, "address", "add", "10.98.0.60/24", "dev", "wire");
+        await cluster.IpAsync(2, "address", "add", "10.98.0.61/24", "dev", "wire");
+        await cluster.IpAsync(2, "rule", "add", "from", "10.98.0.61", "ipproto", "tcp", "blackhole");
         (string[] Options, string Cause)[] mistakes =
         [
             (["--unit", "sshd"], "does not permit the unit sshd.service"),
@@ -23,6 +25,7 @@ public sealed class ServiceTests
             (["--volume", "none"], "there is no volume none"),
             (["--unit", "app", "--address", "10.99.0.5"], "no interface in the subnet"),
             (["--unit", "app", "--address", "10.98.0.60"], "finds another machine"),
+            (["--unit", "app", "--address", "10.98.0.61"], "finds another machine"),
         ];
         foreach ((string[] options, string cause) in mistakes)
         {
@@ -43,6 +46,7 @@ public sealed class ServiceTests
     {
         TestNode gamma = cluster.Gamma;
         await cluster.CreateAsync(gamma);
+        Assert.Empty(await File.ReadAllTextAsync($"{gamma.Log}.hook.said"));
         (await gamma.AskAsync("volume", "move", "wal", "beta")).Refused(6, "follows service web");
         await gamma.TerminateAsync();
         Assert.Equal([gamma], await cluster.HoldersAsync());
@@ -113,6 +117,8 @@ public sealed class ServiceTests
 
             await alpha.DoAsync("service", "stop", "web");
             _ = await alpha.FindingAsync("data", "service-stopped");
+            Assert.Contains(
+                "lacks", (await alpha.AskAsync("service", "set", "web", "--unit", "absent")).Error);
             await alpha.DoAsync("service", "start", "web");
             Assert.Equal([alpha], await cluster.HoldersAsync());
         },
@@ -152,6 +158,25 @@ public sealed class ServiceTests
         Assert.Null(await alpha.VolumeAsync("wal"));
         Assert.Null((await alpha.VolumeAsync("data"))!.Value.Member("attachment"));
     });
+
+    [Theory]
+    [Trait("Kind", "Long")]
+    [InlineData("ExecStart=sh -c 'sleep 3; exit 1'\nRestart=always", "none")]
+    [InlineData("ExecStart=sleep 1d", "tcp:5432")]
+    public Task AUnitThatDoesNotWorkIsRestarted(string lines, string check) => ServiceCluster.RunAsync(
+        async cluster =>
+        {
+            TestNode alpha = cluster.Alpha;
+            await alpha.DoAsync("node", "cordon", "beta");
+            await cluster[alpha].ChangeUnitAsync($"ExecStart=\n{lines}");
+            await alpha.DoAsync(
+                "service", "create", "web", "--volume", "data", "--unit", "app", "--check", check,
+                "--no-wait");
+            _ = await alpha.FindingAsync("data", "service-failed");
+            await cluster[alpha].ChangeUnitAsync("");
+            Assert.Equal(alpha.Name, await cluster.RunningElsewhereAsync(cluster.Beta));
+        },
+        hasWitness: true);
 
     [Fact]
     public Task AnAddressOfIpv6Follows() => ServiceCluster.RunAsync(async cluster =>

@@ -78,6 +78,14 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
         await Wait.UntilAsync(() => IsActiveAsync("basic.target"), () => "systemd does not start");
     }
 
+    /// <summary>Replaces the lines that are added to the unit.</summary>
+    public async Task ChangeUnitAsync(string lines)
+    {
+        DirectoryInfo changes = Directory.CreateDirectory(Path.Combine(Units, "app.service.d"));
+        await File.WriteAllTextAsync(Path.Combine(changes.FullName, "test.conf"), $"[Service]\n{lines}\n");
+        (await AskAsync("daemon-reload")).Done();
+    }
+
     public Task<Outcome> AskAsync(params string[] words) =>
         new TestProcess([Path.Combine(Home, "systemctl"), .. words]).RunAsync();
 

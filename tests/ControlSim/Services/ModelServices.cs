@@ -62,7 +62,7 @@ internal sealed class ModelServices(Host host) : IServiceManager
         return Task.FromResult<string?>(null);
     }
 
-    public async Task<string?> StartAsync(ServiceRecord service, CancellationToken over)
+    public async Task<string?> StartAsync(ServiceRecord service, bool restarts, CancellationToken over)
     {
         World.Check<ServiceCheck>().OnStarting(host, service);
         _ = _installed.Add(service.Name);

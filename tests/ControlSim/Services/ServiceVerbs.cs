@@ -42,7 +42,8 @@ internal static class ServiceVerbs
         new("a service's host shuts down", 2, step => StrikeHostAsync(step, s_shutdown)),
         new("a service's unit breaks", 2, step => StrikeHostAsync(step, s_brokenUnit)),
         new("a shell stays in the mount", 2,
-            step => Task.WhenAll(StrikeHostAsync(step, s_busyMount), MoveAsync(step))),
+            step => Task.WhenAll(
+                StrikeHostAsync(step, s_busyMount), step.Random.OneIn(3) ? SetAsync(step) : MoveAsync(step))),
     ];
 
     public static Fault[] Faults { get; } =

@@ -28,6 +28,9 @@ internal sealed record FloatingAddress(IPAddress Address, int PrefixBits, int In
 
     public bool IsV6 => Address.AddressFamily == AddressFamily.InterNetworkV6;
 
+    // AF_INET6 or AF_INET.
+    private byte Family => (byte)(IsV6 ? 10 : 2);
+
     /// <param name="text">An address that <see cref="ServiceRules"/> accepts.</param>
     /// <exception cref="CommandException">
     /// This host cannot have it; the text follows the node's name.
@@ -83,6 +86,30 @@ internal sealed record FloatingAddress(IPAddress Address, int PrefixBits, int In
     /// <summary>Removes it, if it has not expired.</summary>
     public void Remove() => _ = Send(Delete, Request, []);
 
+    /// <summary>Whether another machine has told the kernel lately that it has this address.</summary>
+    public bool HasAnsweredWithin(TimeSpan time)
+    {
+        // RTM_GETNEIGH, NDA_DST and NDA_CACHEINFO, which begins with that age in hundredths of a second.
+        const ushort GetNeighbour = 30, Destination = 1, Ages = 3, Error = 2;
+        const int NeighbourBytes = 12;
+        byte[] reply = Exchange(GetNeighbour, Request,
+        [
+            Family, 0, 0, 0, .. BitConverter.GetBytes(Interface), 0, 0, 0, 0,
+            .. AttributeOf(Destination, Address.GetAddressBytes()),
+        ]);
+        int end = BitConverter.ToUInt16(reply, 4) == Error ? 0 : BitConverter.ToInt32(reply);
+        int PaddedLength(int at) => (BitConverter.ToUInt16(reply, at) + 3) & ~3;
+        for (int at = HeaderBytes + NeighbourBytes; at < end; at += PaddedLength(at))
+        {
+            if (BitConverter.ToUInt16(reply, at + 2) == Ages)
+            {
+                return BitConverter.ToUInt32(reply, at + 4) * 10.0 <= time.TotalMilliseconds + 20;
+            }
+        }
+
+        return false;
+    }
+
     private static IEnumerable<(NetworkInterface Wire, UnicastIPAddressInformation Own)> OwnAddresses() =>
         NetworkInterface.GetAllNetworkInterfaces()
             .SelectMany(wire => wire.GetIPProperties().UnicastAddresses, (wire, own) => (wire, own));
@@ -106,14 +133,18 @@ internal sealed record FloatingAddress(IPAddress Address, int PrefixBits, int In
     // Returns 0, or a negative error number.
     private int Send(ushort kind, ushort flags, byte[] attributes)
     {
-        const byte V4 = 2, V6 = 10;
         byte[] body =
         [
-            IsV6 ? V6 : V4, (byte)PrefixBits, IsV6 ? IsUnique : (byte)0, 0,
+            Family, (byte)PrefixBits, IsV6 ? IsUnique : (byte)0, 0,
             .. BitConverter.GetBytes(Interface),
             .. AttributeOf(LocalAttribute, Address.GetAddressBytes()),
             .. AttributeOf(PeerAttribute, Address.GetAddressBytes()), .. attributes,
         ];
+        return BitConverter.ToInt32(Exchange(kind, flags, body), HeaderBytes);
+    }
+
+    private static byte[] Exchange(ushort kind, ushort flags, byte[] body)
+    {
         byte[] message =
         [
             .. BitConverter.GetBytes(HeaderBytes + body.Length), .. BitConverter.GetBytes(kind),
@@ -123,6 +154,6 @@ internal sealed record FloatingAddress(IPAddress Address, int PrefixBits, int In
         _ = kernel.Send(message);
         byte[] reply = new byte[1024];
         _ = kernel.Receive(reply);
-        return BitConverter.ToInt32(reply, HeaderBytes);
+        return reply;
     }
 }

@@ -37,7 +37,8 @@ internal interface IServiceManager
 
     /// <summary>Starts what does not run yet, in order.</summary>
     /// <param name="over">Ends the wait, but not what systemd has begun.</param>
-    Task<string?> StartAsync(ServiceRecord service, CancellationToken over);
+    /// <param name="restarts">Whether the operator's units are stopped first.</param>
+    Task<string?> StartAsync(ServiceRecord service, bool restarts, CancellationToken over);
 
     /// <summary>Stops it in order. It counts as started until that has succeeded.</summary>
     Task<string?> StopAsync(string service, CancellationToken over);

@@ -5,8 +5,11 @@ namespace Ublk.Node.Services.Host;
 
 /// <summary>What systemd says of a unit. The values are those of 'systemctl show'.</summary>
 internal sealed record UnitFacts(
-    string Name, string LoadState, string ActiveState, string SubState, string UnitFileState, bool EndsAtOnce)
+    string Name, string LoadState, string ActiveState, string UnitFileState, bool EndsAtOnce)
 {
+    /// <summary>Whether systemd is about to restart it, or has done so a moment ago.</summary>
+    public bool IsRestarting { get; init; }
+
     public bool IsDown => ActiveState is "inactive" or "failed";
 }
 
@@ -15,6 +18,8 @@ internal sealed class Systemctl(TimeProvider time)
 {
     /// <summary>For questions. Starts and stops have the limits of their units.</summary>
     public static readonly TimeSpan Limit = TimeSpan.FromSeconds(30);
+
+    private static readonly TimeSpan s_steadyTime = TimeSpan.FromSeconds(10);
 
     /// <summary>Gives a command for some units, and waits for its end.</summary>
     /// <exception cref="CommandException">It has failed.</exception>
@@ -33,7 +38,8 @@ internal sealed class Systemctl(TimeProvider time)
     /// <exception cref="CommandException">systemd does not answer.</exception>
     public async Task<UnitFacts[]> ShowAsync(string[] units, CancellationToken over)
     {
-        const string Properties = "LoadState,ActiveState,SubState,UnitFileState,Type,RemainAfterExit";
+        const string Properties = "LoadState,ActiveState,SubState,UnitFileState,Type,RemainAfterExit," +
+            "NRestarts,ActiveEnterTimestampMonotonic";
         string output = units.Length == 0 ? ""
             : await AskAsync(["show", $"--property={Properties}", "--", .. units], over);
         return
@@ -42,9 +48,15 @@ internal sealed class Systemctl(TimeProvider time)
             {
                 string Of(string property) => block.Split('\n').Select(line => line.Split('=', 2))
                     .FirstOrDefault(pair => pair[0] == property)?[^1] ?? "";
+                bool isYoung = long.TryParse(Of("ActiveEnterTimestampMonotonic"), out long sinceUs) &&
+                    time.GetElapsedTime(sinceUs * (time.TimestampFrequency / 1_000_000)) < s_steadyTime;
                 return new UnitFacts(
-                    unit, Of("LoadState"), Of("ActiveState"), Of("SubState"), Of("UnitFileState"),
-                    EndsAtOnce: Of("Type") == "oneshot" && Of("RemainAfterExit") == "no");
+                    unit, Of("LoadState"), Of("ActiveState"), Of("UnitFileState"),
+                    EndsAtOnce: Of("Type") == "oneshot" && Of("RemainAfterExit") == "no")
+                {
+                    IsRestarting = Of("SubState") == "auto-restart" ||
+                        (isYoung && Of("NRestarts") is not ("" or "0")),
+                };
             }),
         ];
     }

@@ -25,6 +25,7 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
     // systemd restarts a unit on its host first, if the unit asks for that.
     private static readonly TimeSpan s_checkPatience = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_connectLimit = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan s_probeLimit = TimeSpan.FromSeconds(1);
 
     private readonly Systemctl _systemd = new(time);
 
@@ -61,8 +62,8 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
     public Task<string?> InstallAsync(string service, ServiceDefinition? definition) =>
         ProblemOfAsync(() => WriteUnitsAsync(service, definition));
 
-    public Task<string?> StartAsync(ServiceRecord service, CancellationToken over) =>
-        ProblemOfAsync(() => StartUnitsAsync(service, over));
+    public Task<string?> StartAsync(ServiceRecord service, bool restarts, CancellationToken over) =>
+        ProblemOfAsync(() => StartUnitsAsync(service, restarts, over));
 
     public Task<string?> StopAsync(string service, CancellationToken over) => ProblemOfAsync(async () =>
     {
@@ -91,9 +92,9 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
 
     public async Task<ServiceTrouble?> CheckAsync(ServiceRecord service, CancellationToken over)
     {
-        if (StartOf(service.Name) is null)
+        if (StartOf(service.Name) is null || RefusalOf(service.Definition) is not null)
         {
-            return new("it was not started", s_downPatience);
+            return new("it was not started, or is no longer permitted", s_downPatience);
         }
 
         UnitFacts[] units = [];
@@ -117,10 +118,13 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         }
 
         // A unit's own limit ends its start or its stop, but not an endless series of restarts.
+        if (Array.Find(units, unit => unit.IsRestarting) is { } restarting)
+        {
+            return new($"{restarting.Name} has ended, and systemd restarts it", s_checkPatience);
+        }
+
         return Array.Find(units, unit => unit.ActiveState is "activating" or "deactivating") is { } busy
-            ? new($"{busy.Name} is {busy.ActiveState}",
-                busy.SubState == "auto-restart" ? s_checkPatience : null)
-            : null;
+            ? new($"{busy.Name} is {busy.ActiveState}", Patience: null) : null;
     }
 
     public void LeaseAddress(string service, TimeSpan time)
@@ -166,7 +170,7 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         (string Path, string Text)[] wanted = FilesOf(service, definition);
         string[] outdated = [.. FilesOf(service, files.Installed).Select(one => one.Path)
             .Except(wanted.Select(one => one.Path), StringComparer.Ordinal)];
-        if (outdated.Length == 0 &&
+        if (outdated.Length == 0 && (definition is null || files.Installed?.IsSameAs(definition) == true) &&
             wanted.All(one => File.Exists(one.Path) && File.ReadAllText(one.Path) == one.Text))
         {
             return null;
@@ -180,16 +184,29 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
             WholeFile.Write(path, text);
         }
 
-        _ = await _systemd.AskAsync(["daemon-reload"]);
-        return null;
+        try
+        {
+            _ = await _systemd.AskAsync(["daemon-reload"]);
+            return null;
+        }
+        catch (CommandException) when (wanted is [var first, ..])
+        {
+            File.Delete(first.Path); // So that the next call tries again.
+            throw;
+        }
     }
 
-    private async Task<string?> StartUnitsAsync(ServiceRecord service, CancellationToken over)
+    private async Task<string?> StartUnitsAsync(ServiceRecord service, bool restarts, CancellationToken over)
     {
         (string name, ServiceDefinition definition) = (service.Name, service.Definition);
+        if (RefusalOf(definition) is { } refusal)
+        {
+            return $"this node {refusal}";
+        }
+
         if (StartOf(name) is null)
         {
-            // The settings may have changed, and something may have been started or mounted by hand.
+            // Something may have been started or mounted by hand.
             if ((await UnfitnessAsync(new(name, definition, ProbesAddress: false)) ??
                 await InstallAsync(name, definition)) is { } problem)
             {
@@ -199,8 +216,10 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
             FilesOf(name).KeepStart(service);
         }
 
-        // A unit that has failed too often would be refused. The command fails for one that is not loaded.
         ServiceUnits units = UnitsOf(name, definition);
+        await _systemd.OrderAsync("stop", restarts ? [.. definition.Units, .. units.Address] : [], over);
+
+        // A unit that has failed too often would be refused. The command fails for one that is not loaded.
         _ = await _systemd.RunAsync(
             ["systemctl", "reset-failed", "--", .. units.Running], Systemctl.Limit, over);
         string[][] stages =
@@ -254,10 +273,17 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
             return $"has the address {address.Address} already";
         }
 
-        // A machine without that port open refuses the connection.
+        if (!request.ProbesAddress)
+        {
+            return null;
+        }
+
+        long began = time.GetTimestamp();
+
+        // A machine whose firewall drops the connection has still answered the kernel's question for it.
         var place = new IPEndPoint(address.Address, request.Definition.CheckPort() ?? TcpProbe.UnusedPort);
-        return request.ProbesAddress &&
-            await TcpProbe.RunAsync(place, TimeSpan.FromSeconds(1), time, default) != TcpAnswer.None
+        return await TcpProbe.RunAsync(place, s_probeLimit, time, default) != TcpAnswer.None ||
+            address.HasAnsweredWithin(time.GetElapsedTime(began))
             ? $"finds another machine at {address.Address}; choose a free address" : null;
     }
 
