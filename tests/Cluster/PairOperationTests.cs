@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Services;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;
@@ -49,6 +50,32 @@ public sealed class PairOperationTests
                 async () => await GroupAsync(alpha) == ("alpha beta", 2), () => "beta does not vote again");
             await load.FinishAsync();
             await cluster.DetachAndCompareAsync(alpha, "db");
+        });
+    }
+
+    // The hook stands for a device: both are stopped if the next daemon takes the volume for outdated.
+    [Fact]
+    public async Task AVolumesUsersOutlastARestartAfterAnExclusion()
+    {
+        await using TestCluster cluster = await TestCluster.StartWithWitnessAsync(set: HookTests.Install);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode alpha = cluster.Alpha;
+            await alpha.DoAsync("volume", "create", "db", "--size", "64M");
+            await alpha.DoAsync("volume", "attach", "db", "--nbd");
+            await using (BlockLoad load = await BlockLoad.StartAsync(alpha.SocketOf("db"), "db"))
+            {
+                await cluster.Beta.KillAsync();
+                await load.GoOnAsync(200);
+                await load.FinishAsync();
+            }
+
+            await cluster.Beta.StartAsync();
+            await TestCluster.UntilInSyncAsync(alpha, "db");
+            await alpha.KillAsync();
+            await alpha.StartAsync();
+            await TestCluster.UntilServedAsync(alpha, "db", alpha);
+            Assert.DoesNotContain("stop db", await File.ReadAllTextAsync($"{alpha.Log}.hook.said"));
         });
     }
 

@@ -236,7 +236,7 @@ public sealed class ServiceTests : IDisposable
             "systemctl daemon-reload && qublk volume attach legacy");
         await UntilAsync(Alpha, "findmnt /srv/my-db");
         await Alpha.DoAsync(ShellIn("/srv/my-db"));
-        await Beta.DoAsync("qublk volume attach legacy --takeover");
+        await Beta.DoAsync("qublk volume attach legacy --takeover --yes");
         await UntilAsync(Alpha, "! findmnt /srv/my-db");
         await UntilAsync(Beta, "qublk volume move legacy alpha");
         await UntilAsync(Alpha, "findmnt /srv/my-db && touch /srv/my-db/new && sync /srv/my-db/new");

@@ -44,6 +44,8 @@ internal sealed class ConfigurationFollower(
             return true;
         }
 
+        await local.KeepEpochAsync();
+
         // The next writer must know that this epoch's writes are the NVMe host's own.
         bool isNewsToHost = stage == PrimaryStage.Serving && attachment.Namespace is not null &&
             volume.Nvme?.Epoch < attached.Epoch.Value;

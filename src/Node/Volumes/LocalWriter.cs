@@ -23,6 +23,7 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
     private LoopSeat? _seat;
     private PayloadPool? _pool;
     private ClusterVolumeTarget? _volume;
+    private (ClusterVolumeTarget Writer, Epoch Epoch)? _opened;
     private IoLimits _limits;
     private ReplicaRecord? _local;
     private bool _hadReplica;
@@ -157,10 +158,24 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
 
     public async Task OpenAsync(ClusterVolumeTarget writer)
     {
-        host.Run.KeepServer(attachment.Name, new ServedLife(host.Nonce, writer.Epoch.Value));
+        KeepServer(writer, writer.Epoch);
         host.Run.ForgetStandby(attachment.Name);
         await Loop.InvokeAsync(() => Switch!.Open(writer));
         (attachment.Stage, TurnBeganAt) = (TurnStage.Serving, host.Time.GetTimestamp());
+    }
+
+    /// <summary>
+    /// Records a later epoch of the open writer, as after an exclusion. The next daemon would otherwise take
+    /// its writes for those of another node, and fail the device.
+    /// </summary>
+    public async Task KeepEpochAsync()
+    {
+        if (_opened is var (writer, kept) && writer == _volume &&
+            await Loop.InvokeAsync(() => writer.Stage == PrimaryStage.Serving ? writer.Epoch : kept)
+                is var epoch && epoch != kept && writer == _volume)
+        {
+            KeepServer(writer, epoch);
+        }
     }
 
     public async Task ReplacePlacesAsync(
@@ -240,6 +255,12 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         }
 
         _seat?.Dispose();
+    }
+
+    private void KeepServer(ClusterVolumeTarget writer, Epoch epoch)
+    {
+        _opened = (writer, epoch);
+        host.Run.KeepServer(attachment.Name, new ServedLife(host.Nonce, epoch.Value));
     }
 
     private VolumeRecord RecordIn(ClusterState state) =>

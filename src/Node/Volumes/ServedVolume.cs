@@ -290,6 +290,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
         await EndFollowingAsync();
         await AbandonNewDeviceAsync();
         await _frontends.BeginLeaveAsync();
+        await _local.KeepEpochAsync();
         await _local.ReleaseAsync(_frontends.LeaveAsync(), isLeft: true);
     }
 

@@ -45,7 +45,7 @@ public sealed class HookTests
         _ = Touch(alpha, "fail-stop");
         (await alpha.AskAsync("volume", "move", "db", "beta")).Refused(6, "could not be stopped");
         await TestCluster.UntilServedAsync(alpha, "db", alpha);
-        await alpha.DoAsync("volume", "detach", "db", "--force");
+        await alpha.DoAsync("volume", "detach", "db", "--force", "--yes");
     });
 
     [Fact]
