@@ -61,7 +61,7 @@ internal static class ServiceRules
             return isHost ? (address, null) : null;
         }
 
-        return isHost &&
+        return isHost && parts[1].All(char.IsAsciiDigit) &&
             int.TryParse(parts[1], NumberStyles.None, CultureInfo.InvariantCulture, out int bits) &&
             bits > 0 && bits <= 8 * address.GetAddressBytes().Length ? (address, bits) : null;
     }

@@ -58,7 +58,12 @@ internal sealed class ModelServices(Host host) : IServiceManager
 
     public Task<string?> InstallAsync(string service, ServiceDefinition? definition)
     {
-        _ = definition is null ? _installed.Remove(service) : _installed.Add(service);
+        _ = _installed.Remove(service);
+        if (definition is not null)
+        {
+            _ = _installed.Add(service);
+        }
+
         return Task.FromResult<string?>(null);
     }
 

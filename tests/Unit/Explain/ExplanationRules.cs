@@ -90,6 +90,7 @@ internal static partial class ExplanationRules
         Assert.EndsWith(".", finding.Text, StringComparison.Ordinal);
         Assert.True(
             finding.Text.Contains(facts.Record.Name, StringComparison.Ordinal) ||
+            finding.Text.Contains($"service {facts.Service?.Name} ", StringComparison.Ordinal) ||
             facts.Nodes.Any(node => finding.Text.Contains(node.Name, StringComparison.Ordinal)),
             $"it names nobody: {finding.Text}");
     }

@@ -103,7 +103,7 @@ internal sealed record FloatingAddress(IPAddress Address, int PrefixBits, int In
         {
             if (BitConverter.ToUInt16(reply, at + 2) == Ages)
             {
-                return BitConverter.ToUInt32(reply, at + 4) * 10.0 <= time.TotalMilliseconds + 20;
+                return BitConverter.ToUInt32(reply, at + 4) * 10.0 <= time.TotalMilliseconds;
             }
         }
 

@@ -283,7 +283,7 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         // A machine whose firewall drops the connection has still answered the kernel's question for it.
         var place = new IPEndPoint(address.Address, request.Definition.CheckPort() ?? TcpProbe.UnusedPort);
         return await TcpProbe.RunAsync(place, s_probeLimit, time, default) != TcpAnswer.None ||
-            address.HasAnsweredWithin(time.GetElapsedTime(began))
+            address.HasAnsweredWithin(time.GetElapsedTime(began) + (s_probeLimit / 2))
             ? $"finds another machine at {address.Address}; choose a free address" : null;
     }
 
