@@ -1,4 +1,3 @@
-using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Vm;

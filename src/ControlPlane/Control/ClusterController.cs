@@ -155,7 +155,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         {
             // Without a short cut, because each volume's time runs from when it is first asked about.
             VolumeRecord[] volumes = service.VolumesIn(moment.State);
-            bool isStuck = volumes.Count(one => Stuck.HasFailed(one, moment.NowMs)) > 0;
+            bool isStuck = Array.FindAll(volumes, one => Stuck.HasFailed(one, moment.NowMs)).Length > 0;
             if (!IsFree<ServiceAction>(volumes[0], moment.NowMs))
             {
                 continue;

@@ -101,7 +101,7 @@ internal sealed class ServiceOperations(ClusterAccess cluster)
             // The read fails if the metadata has lost its leader, without which nothing would happen.
             using var looked = CancellationTokenSource.CreateLinkedTokenSource(ended);
             await cluster.Metadata.ChangedAsync(now.Revision, looked.Token)
-                .WaitAtMostAsync(s_lookPause, cluster.Time);
+                .WaitAtMostAsync(s_lookPause, cluster.Time, ended);
             await looked.CancelAsync();
             now = await cluster.Metadata.ReadAsync(ended);
         }

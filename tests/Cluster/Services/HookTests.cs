@@ -94,7 +94,8 @@ public sealed class HookTests
     }
 
     internal static Task UntilSaidAsync(TestNode node, string line) => Wait.UntilAsync(
-        () => File.ReadLines($"{node.Log}.hook.said").Contains(line), $"{node.Name} was not told '{line}'");
+        () => File.ReadLines($"{node.Log}.hook.said").Contains(line, StringComparer.Ordinal),
+        $"{node.Name} was not told '{line}'");
 
     private static async Task RunAsync(Func<TestCluster, Task> test, bool isApart = false)
     {

@@ -21,7 +21,8 @@ public sealed class ServiceDrillTests
         Assert.True(service.GetProperty("outageSeconds").GetDouble() > 0);
         Assert.Equal(
             ["gamma", (await cluster.NextHostAsync(cluster.Gamma)).Name],
-            service.GetProperty("hosts").EnumerateArray().Select(one => one.GetString()).Take(2));
+            service.GetProperty("hosts").EnumerateArray().Select(one => one.GetString()).Take(2),
+            StringComparer.Ordinal);
     });
 
     [Fact]

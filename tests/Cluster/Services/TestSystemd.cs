@@ -100,8 +100,8 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
         }
 
         await File.WriteAllTextAsync(Path.Combine(_group, "cgroup.kill"), "1");
-        await Wait.UntilAsync(
-            () => File.ReadLines(Path.Combine(_group, "cgroup.events")).Contains("populated 0"));
+        await Wait.UntilAsync(() => File.ReadAllText(Path.Combine(_group, "cgroup.events"))
+            .Contains("populated 0", StringComparison.Ordinal));
         _manager.Dispose();
         _manager = null;
         foreach (string group in Directory.GetDirectories(_group, "*", SearchOption.AllDirectories)

@@ -93,7 +93,7 @@ internal static partial class Adviser
             _ = await step.CallAsync(VolumeApi.AcceptLoss.For(volume), request);
         }
         catch (CommandException refusal) when (refusal.Message.Split(" --is-off ") is [_, var node] &&
-            !request.Off.Contains(node))
+            !request.Off.Contains(node, StringComparer.Ordinal))
         {
             await AcceptLossAsync(step, volume, request with { Off = [.. request.Off, node] });
         }

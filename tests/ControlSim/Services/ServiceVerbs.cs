@@ -87,10 +87,10 @@ internal static class ServiceVerbs
             endpoint.For(name), request, state => isDone(state.Service(name)?.HostIn(state)));
     }
 
-    private static Task SetAsync(Step step)
+    private static async Task SetAsync(Step step)
     {
         ServiceRecord service = Any(step);
-        return step.CallAsync(
+        _ = await step.CallAsync(
             ServiceApi.SetService.For(service.Name),
             service.Definition with { Check = $"tcp:{step.Random.Next(1, 99)}" });
     }
