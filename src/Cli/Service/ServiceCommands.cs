@@ -110,8 +110,8 @@ internal sealed class ServiceCommands(CompletionNames names)
     {
         (Argument<string> name, ServiceOptions options) = (names.Service(), new());
         var set = new Verb("set", "Change the parts of a service, and restart it",
-            "Each option replaces what the service has; 'none' removes it. The volumes change only " +
-            "while the service is stopped.",
+            "Each option replaces what the service has; 'none' removes the units, address or check. " +
+            "The volumes change only while the service is stopped.",
             examples: ["service set pg --unit postgresql@17-main --unit pgbouncer"])
         {
             name,

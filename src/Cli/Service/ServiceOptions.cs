@@ -64,13 +64,13 @@ internal sealed class ServiceOptions
     public ServiceDefinition Read(AdminSession session, ServiceDefinition? before)
     {
         string[]? List(Option<string[]> option) => session.Value(option) is [_, ..] given
-            ? [.. given.SelectMany(list => list.Split(',')).Where(item => item != None)] : null;
+            ? [.. given.SelectMany(list => list.Split(','))] : null;
         string? Text(Option<string?> option, string? old) =>
             (session.Value(option) ?? old) is not None and var text ? text : null;
         return ServiceRequest.Plain(new()
         {
             Volumes = List(_volumes)?.Select(VolumeOf).ToArray() ?? before?.Volumes ?? [],
-            Units = List(_units) ?? before?.Units ?? [],
+            Units = List(_units)?.Where(unit => unit != None).ToArray() ?? before?.Units ?? [],
             Address = Text(_address, before?.Address), Check = Text(_check, before?.Check),
         });
     }

@@ -19,6 +19,7 @@ internal static partial class ExplanationRules
     [
         Verb("systemctl (re)?start qublk"), Verb("journalctl -u qublk"), Verb("qublk node list"),
         Verb("qublk status"), Verb("qublk token create"), Verb("qublk disk list"),
+        Verb("systemctl list-jobs"), Verb($"qublk service (explain|move|resume|start) {Name}"),
         Verb($"qublk node (show|rotate|drain|clean) {Name}"),
         Verb($"qublk node maintain {Name} --end"), Verb($"qublk backup schedule show {Name}"),
         Verb($"qublk volume (show|scrub|detach|delete|add-replica) {Name}"),
