@@ -17,14 +17,17 @@ public sealed class NodeFindingTests
             .Select(File.ReadAllText));
         string waits = string.Concat(Directory
             .EnumerateFiles(Path.Combine(Checkout.Root, "tests/Cluster"), "*.cs", SearchOption.AllDirectories)
-            .SelectMany(path => Regex.Matches(File.ReadAllText(path), @"\.TellsAsync\([^)]*")));
+            .SelectMany(path => Regex.Matches(File.ReadAllText(path), @"\.(Tells|Finding)Async\([^)]*")));
         MatchCollection all = Regex.Matches(codes, "\"[a-z-]+\"");
         Assert.NotEmpty(all);
 
-        // The first takes a day, and the second a writer of a later release. ClusterFindingTests and
-        // ReplicaFindingTests await them.
+        // ClusterFindingTests await the first, which takes a day, and ReplicaFindingTests the third, which
+        // takes a later release. FailedLogTests and ServiceTests read the others in their own ways.
         Assert.Equal(
-            ["\"maintenance-forgotten\"", "\"replica-unknown\""],
+            [
+                "\"maintenance-forgotten\"", "\"metadata-voter-failed\"", "\"replica-unknown\"",
+                "\"service-running\"",
+            ],
             all.Select(code => code.Value).Where(code => !waits.Contains(code, StringComparison.Ordinal))
                 .Order(StringComparer.Ordinal),
             StringComparer.Ordinal);

@@ -33,7 +33,10 @@ public sealed class ExplanationRulesTests
             }
         }
 
-        Assert.Empty(ExplanationRules.Codes.Except(codes, StringComparer.Ordinal));
+        // Random facts have neither hooks nor services, whose findings ServiceScenarios cover.
+        Assert.All(
+            ExplanationRules.Codes.Except(codes, StringComparer.Ordinal),
+            code => Assert.Matches("^(hook|service)-", code));
         Assert.Superset(new HashSet<string>(StringComparer.Ordinal)
         {
             "--takeover", "replace-replica", "delete", "attach", "move", "detach", "scrub", "add-replica",
