@@ -117,6 +117,9 @@ internal sealed record NameReport(string Name);
 /// <param name="Key">The option that sets it, without dashes.</param>
 internal sealed record Difference(string Key, string Now, string Wanted)
 {
+    /// <summary>The words that follow the verb "change" in a plan.</summary>
+    public string Change => $"{Key} from {Now} to {Wanted}";
+
     /// <summary>
     /// Those of some properties that differ; one that is wanted as null may have any value.
     /// </summary>

@@ -57,7 +57,7 @@ internal sealed class DeviceRecords(string root)
 
     /// <summary>The sequence number of the disk at a path; null if there is none.</summary>
     public static string? SequenceOf(string device) =>
-        TextOf($"/sys/block/{Path.GetFileName(device)}/diskseq");
+        WholeFile.Read($"/sys/block/{Path.GetFileName(device)}/diskseq");
 
     private static string BindingOf(string record) => $"{record}.diskseq";
 
@@ -67,26 +67,14 @@ internal sealed class DeviceRecords(string root)
 
     // After a downgrade, the older release replaces the record and leaves its binding behind.
     private static string? BoundSequenceOf(string record) =>
-        TextOf(BindingOf(record))?.Split(' ') is [var version, var sequence] &&
+        WholeFile.Read(BindingOf(record))?.Split(' ') is [var version, var sequence] &&
         version == $"{VersionOf(record)}" ? sequence : null;
-
-    private static string? TextOf(string path)
-    {
-        try
-        {
-            return File.ReadAllText(path).TrimEnd('\n');
-        }
-        catch (Exception missing) when (missing is IOException or UnauthorizedAccessException)
-        {
-            return null;
-        }
-    }
 
     private IEnumerable<string> RecordsOf(int deviceId)
     {
         string volumes = Path.GetDirectoryName(OfVolume(""))!;
         string[] all = Directory.Exists(volumes) ? Directory.GetFiles(volumes, "*.device") : [];
-        return all.Where(record => TextOf(record) == $"{deviceId}").Append(OfLocal(deviceId))
+        return all.Where(record => WholeFile.Read(record) == $"{deviceId}").Append(OfLocal(deviceId))
             .Where(File.Exists);
     }
 }

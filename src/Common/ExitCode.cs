@@ -107,6 +107,20 @@ internal static class ExitCodes
         _ => null,
     };
 
+    /// <summary>Waits for work, and returns why it has failed, or null. A bug is still thrown.</summary>
+    public static async Task<string?> ProblemOfAsync(Task work)
+    {
+        try
+        {
+            await work;
+            return null;
+        }
+        catch (Exception failure) when (Of(failure) is not null)
+        {
+            return failure.Message;
+        }
+    }
+
     private static ExitCode Of(UblkError error) => error switch
     {
         UblkError.NoDriver or UblkError.KernelTooOld => ExitCode.Unsupported,

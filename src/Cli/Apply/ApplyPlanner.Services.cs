@@ -47,7 +47,7 @@ internal sealed partial class ApplyPlanner
             Add(StepKind.CreateService, $"create and start it with {string.Join(", ", wanted.Volumes)}");
         }
         else if (string.Join(", ", ServiceOptions.DifferencesOf(found, wanted)
-            .Select(one => $"{one.Key} from {one.Now} to {one.Wanted}")) is { Length: > 0 } changes)
+            .Select(one => one.Change)) is { Length: > 0 } changes)
         {
             Add(StepKind.SetService, $"change {changes}{(found.Node is null ? "" : ", and restart it")}");
         }

@@ -33,7 +33,7 @@ internal sealed partial class ApplyPlanner
             Refuse(Key.Standby, StandbyOptions.FixedDifferencesOf(wanted, standby)
                 .Select(one => $"{one}, and cannot be changed").FirstOrDefault());
             if (string.Join(", ", StandbyOptions.DifferencesOf(wanted, standby)
-                .Select(one => $"{one.Key} from {one.Now} to {one.Wanted}")) is { Length: > 0 } changes)
+                .Select(one => one.Change)) is { Length: > 0 } changes)
             {
                 Add(StepKind.SetStandby, $"change {changes}");
             }

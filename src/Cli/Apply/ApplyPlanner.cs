@@ -158,7 +158,7 @@ internal sealed partial class ApplyPlanner
 
         string[] settings = [.. VolumeSetting.All.Join(
             differences, setting => setting.Key, one => one.Key,
-            (setting, one) => $"{one.Key} from {one.Now} to {one.Wanted}" +
+            (setting, one) => one.Change +
                 (setting.NeedsAttach && found.Attachment is not null ? " (at the next attach)" : ""),
             StringComparer.Ordinal)];
         if (settings.Length > 0)
@@ -171,8 +171,7 @@ internal sealed partial class ApplyPlanner
             _notes.Add(pending);
         }
 
-        string[] labels =
-            [.. _wanted.LabelDifferencesOf(found).Select(one => $"{one.Key} from {one.Now} to {one.Wanted}")];
+        string[] labels = [.. _wanted.LabelDifferencesOf(found).Select(one => one.Change)];
         if (labels.Length > 0)
         {
             Add(StepKind.Label, $"change {string.Join(", ", labels)}");

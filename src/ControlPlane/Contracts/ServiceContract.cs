@@ -99,7 +99,7 @@ internal sealed record ServiceView : ServiceDefinition
 }
 
 /// <summary>A service's state, and the reasons for it.</summary>
-/// <param name="Service">The service.</param>
+/// <param name="Service">Its definition, host and state.</param>
 /// <param name="Findings">Its findings and the problems of its volumes, most severe first.</param>
 internal sealed record ServiceExplanation(ServiceView Service, IReadOnlyList<Finding> Findings);
 

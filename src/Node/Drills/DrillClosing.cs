@@ -1,5 +1,6 @@
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
@@ -44,7 +45,7 @@ internal sealed class DrillClosing(DrillContext services, OpenDrill drill)
         DrillReport report = review.Report();
         bool keeps = report.Verdict == Verdict.Fail || machine.IsStuck;
         string? left =
-            await DrillContext.ProblemOfAsync(services.ReleaseVolumeAsync(_request.VolumeId, !keeps));
+            await ExitCodes.ProblemOfAsync(services.ReleaseVolumeAsync(_request.VolumeId, !keeps));
         if (keeps || left is not null)
         {
             string note =
@@ -139,7 +140,7 @@ internal sealed class DrillClosing(DrillContext services, OpenDrill drill)
             if (report.Verdict != Verdict.Pass)
             {
                 // Only here, so that operators are told once.
-                _ = await DrillContext.ProblemOfAsync(services.RecordAsync(
+                _ = await ExitCodes.ProblemOfAsync(services.RecordAsync(
                     report.Id,
                     report.Verdict == Verdict.Fail ? EventKinds.DrillFailed : EventKinds.DrillInconclusive,
                     $"drill {report.Scenario}: {ReportText.WordOf(report.Verdict)}: " +

@@ -31,22 +31,6 @@ internal sealed record DrillContext(
     public IEnumerable<NodeRecord> Nodes =>
         Cluster.Metadata.State.Nodes.Where(node => node.Standing != NodeStanding.Removed);
 
-    /// <summary>
-    /// Waits for work whose failure must not end the drill, and returns why it failed, or null.
-    /// </summary>
-    public static async Task<string?> ProblemOfAsync(Task work)
-    {
-        try
-        {
-            await work;
-            return null;
-        }
-        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
-        {
-            return failure.Message;
-        }
-    }
-
     public async Task<TResponse> AskAsync<TRequest, TResponse>(
         uint node, Rpc<TRequest, TResponse> rpc, TRequest request) => await Cluster.Node.Rpcs.AskAsync(
             Cluster.Metadata.State.Node(node) ??
@@ -58,7 +42,7 @@ internal sealed record DrillContext(
         uint node, Rpc<TRequest, TResponse> rpc, TRequest request) where TResponse : class
     {
         Task<TResponse> answer = AskAsync(node, rpc, request);
-        return await ProblemOfAsync(answer) is null ? await answer : null;
+        return await ExitCodes.ProblemOfAsync(answer) is null ? await answer : null;
     }
 
     /// <summary>Tells all nodes at once, and returns the names of those that did not confirm.</summary>
@@ -81,7 +65,7 @@ internal sealed record DrillContext(
         {
             long sentNs = BootClock.NowNs;
             Task<long> answer = AskAsync(node, DrillRpcs.Clock, Nothing.Value);
-            if (await ProblemOfAsync(answer) is not null)
+            if (await ExitCodes.ProblemOfAsync(answer) is not null)
             {
                 break;
             }

@@ -84,7 +84,7 @@ internal sealed class DrillParticipant(DrillContext services)
     public Task StopAsync(DrillStop stop)
     {
         Background.Start("end of a drill's fault", _slot.EndAsync(DrillAgent.Stopped));
-        return DrillContext.ProblemOfAsync(_agent.AskAsync(DrillRpcs.Stop, stop));
+        return ExitCodes.ProblemOfAsync(_agent.AskAsync(DrillRpcs.Stop, stop));
     }
 
     // A witness that is not the target needs no agent and no consent. It gives only its audit records, which
@@ -187,9 +187,9 @@ internal sealed class DrillParticipant(DrillContext services)
             }
         }
 
-        if (await DrillContext.ProblemOfAsync(AttachAsync()) is { } problem)
+        if (await ExitCodes.ProblemOfAsync(AttachAsync()) is { } problem)
         {
-            _ = await DrillContext.ProblemOfAsync(services.RecordAsync(request.Drill, EventKinds.DrillStuck,
+            _ = await ExitCodes.ProblemOfAsync(services.RecordAsync(request.Drill, EventKinds.DrillStuck,
                 $"a move was interrupted ({problem}); to fix that: qublk volume attach {former.Volume}"));
         }
     }
@@ -222,7 +222,7 @@ internal sealed class DrillParticipant(DrillContext services)
         if (!LooksOn(look.Order))
         {
             Task<NodeObservation> asked = _agent.AskAsync(DrillRpcs.Look, look);
-            observation = await DrillContext.ProblemOfAsync(asked) is { } problem
+            observation = await ExitCodes.ProblemOfAsync(asked) is { } problem
                 ? new NodeObservation { Problem = problem } : await asked;
         }
 
@@ -250,7 +250,7 @@ internal sealed class DrillParticipant(DrillContext services)
                 (isResumed || services.Time.GetElapsedTime(began) > DrillRpcs.Arm.Limit);
         }
 
-        string? problem = await DrillContext.ProblemOfAsync(fault?.Undone is { } seen
+        string? problem = await ExitCodes.ProblemOfAsync(fault?.Undone is { } seen
             ? services.RecordAsync(
                 request.Drill, EventKinds.DrillUndone, $"this node's fault is gone: {seen}")
             : services.RecordAsync(request.Drill, EventKinds.DrillStuck,

@@ -78,7 +78,7 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
             end = _view;
         }
 
-        _ = await DrillContext.ProblemOfAsync(Task.Run(services.Files.Open.Forget, CancellationToken.None));
+        _ = await ExitCodes.ProblemOfAsync(Task.Run(services.Files.Open.Forget, CancellationToken.None));
 
         // The service keeps this run for its view, but not its history.
         (_watch, _view) = (null, end with { Stage = DrillStage.Done, Clones = null });
@@ -105,7 +105,7 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
 
     private async Task<DrillReport> LoadAsync(DrillClosing closing, bool isResumed, CancellationToken ending)
     {
-        if ((isResumed ? Restarted : await DrillContext.ProblemOfAsync(PrepareAsync())) is { } problem)
+        if ((isResumed ? Restarted : await ExitCodes.ProblemOfAsync(PrepareAsync())) is { } problem)
         {
             Abort(problem);
         }
@@ -165,7 +165,7 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
         DrillStage before = machine.Stage;
         FaultState? fault = Advance(machine, watch).Fault;
         if (machine.Stage == DrillStage.Arming &&
-            await DrillContext.ProblemOfAsync(ArmAsync(machine, watch)) is { } problem)
+            await ExitCodes.ProblemOfAsync(ArmAsync(machine, watch)) is { } problem)
         {
             Abort(problem);
         }
@@ -173,7 +173,7 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
         if (machine.Stage == DrillStage.Ending && before != DrillStage.Ending)
         {
             watch.EndFault();
-            _ = await DrillContext.ProblemOfAsync(ScrubRotAsync());
+            _ = await ExitCodes.ProblemOfAsync(ScrubRotAsync());
         }
 
         (EventKind Step, string? Text)[] steps =
@@ -252,7 +252,7 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
 
         double second = (double)(BootClock.NowNs - _beganNs) / DrillRules.Second;
         _view = _view with { Steps = [.. _view.Steps, $"{second,5:F1} s  {text}"] };
-        if (await DrillContext.ProblemOfAsync(
+        if (await ExitCodes.ProblemOfAsync(
             services.RecordAsync(_request.Drill, step, text)) is { } problem)
         {
             Abort($"the audit log cannot be written: {problem}");

@@ -109,7 +109,7 @@ internal sealed class DrillService
             var drill = new OpenDrill(asked, OutlineOf(asked, survey, caller), survey.Nodes);
             if (survey.Refusal is { } refusal && !request.IsDryRun)
             {
-                _ = await DrillContext.ProblemOfAsync(_services.RecordAsync(
+                _ = await ExitCodes.ProblemOfAsync(_services.RecordAsync(
                     asked.Drill, EventKinds.DrillRefused,
                     $"{request.Scenario} is refused: {refusal}", caller));
             }

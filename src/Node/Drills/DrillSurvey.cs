@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Operations;
 
@@ -40,7 +41,7 @@ internal sealed record DrillSurvey(
         DrillContext services, PeerDrillRequest request, NodeView node)
     {
         Task<Readiness> answer = services.AskAsync(node.Id, DrillRpcs.Ready, request);
-        return await DrillContext.ProblemOfAsync(answer) is { } problem
+        return await ExitCodes.ProblemOfAsync(answer) is { } problem
             ? new Readiness(problem) : await answer;
     }
 }

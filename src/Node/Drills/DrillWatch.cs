@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
 using Ublk.Node.Drills.Faults;
@@ -111,7 +112,7 @@ internal sealed class DrillWatch(DrillContext services, OpenDrill drill, long be
         {
             while (!ending.IsCancellationRequested)
             {
-                _ = await DrillContext.ProblemOfAsync(work());
+                _ = await ExitCodes.ProblemOfAsync(work());
                 await Task.Delay(pause, services.Time, ending)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }

@@ -46,7 +46,7 @@ internal sealed class SiteRehearsal(
         return result with
         {
             Point = _served,
-            Text = result.Text + (await DrillContext.ProblemOfAsync(RemoveAsync()) is { } left
+            Text = result.Text + (await ExitCodes.ProblemOfAsync(RemoveAsync()) is { } left
                 ? $"; delete the volumes whose names begin with {_prefix}, which are left: {left}" : ""),
         };
     }

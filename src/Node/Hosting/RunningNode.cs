@@ -154,6 +154,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
 
     public IServedVolume Served(string volume, string id) => Volumes.Required(volume, id);
 
+    /// <summary>The volumes attached to this node, for heartbeats.</summary>
     public Task<IReadOnlyList<HeldVolume>> HeldAsync() => _volumes.HeldAsync();
 
     public async Task TellAsync(string voter, Heartbeat beat)

@@ -170,7 +170,7 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
     /// </summary>
     public async Task KeepEpochAsync()
     {
-        if (_opened is var (writer, kept) && writer == _volume &&
+        if (_opened is var (writer, kept) && writer == _volume && writer.Epoch != kept &&
             await Loop.InvokeAsync(() => writer.Stage == PrimaryStage.Serving ? writer.Epoch : kept)
                 is var epoch && epoch != kept && writer == _volume)
         {

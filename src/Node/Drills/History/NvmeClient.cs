@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Net;
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.Node.Drills.History;
@@ -44,7 +45,7 @@ internal sealed class NvmeClient : IAsyncDisposable
                 Task<(int Status, uint)> answer = path.SendAsync(isWrite
                     ? new(Write, _namespace, first, isFua ? 1u << 30 : 0) { Data = block }
                     : new(Read, _namespace, first) { Into = block });
-                if (await DrillContext.ProblemOfAsync(answer) is null &&
+                if (await ExitCodes.ProblemOfAsync(answer) is null &&
                     (await answer).Status is var status && (status & ~0xff) != PathError)
                 {
                     _current = at;

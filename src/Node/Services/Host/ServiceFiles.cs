@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Text.Json;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -19,27 +18,11 @@ internal sealed class ServiceFiles(string runDirectory, string name)
     /// </summary>
     public string Lease => PathOf("lease");
 
-    /// <summary>The definition from which the present units were written; null if there are none.</summary>
-    public ServiceDefinition? Installed
-    {
-        get => TextOf(PathOf("json")) is { } json
-            ? JsonSerializer.Deserialize(json, AdminJson.Line.ServiceDefinition) : null;
-        set
-        {
-            _ = Directory.CreateDirectory(DirectoryIn(runDirectory));
-            if (value is null)
-            {
-                File.Delete(PathOf("json"));
-            }
-            else
-            {
-                WholeFile.Write(
-                    PathOf("json"), JsonSerializer.Serialize(value, AdminJson.Line.ServiceDefinition));
-            }
-        }
-    }
+    /// <summary>The definition from which the present units were written, if there are any.</summary>
+    public KeptValue<ServiceDefinition> Installed => new(PathOf("json"), AdminJson.Line.ServiceDefinition);
 
-    public LocalStart? Start => TextOf(Started)?.Split(' ') is [string placedAt, .. var attachments]
+    public LocalStart? Start =>
+        WholeFile.Read(Started)?.Split(' ') is [string placedAt, .. var attachments]
         ? new(ulong.Parse(placedAt, CultureInfo.InvariantCulture),
             attachments.All(tag => tag == TagOf(tag.Split(':')[0])), File.Exists(Lease))
         : null;
@@ -52,7 +35,7 @@ internal sealed class ServiceFiles(string runDirectory, string name)
 
     /// <summary>The time that the lease in a file has left.</summary>
     public static TimeSpan LeaseIn(string file) =>
-        long.TryParse(TextOf(file), CultureInfo.InvariantCulture, out long endNs)
+        long.TryParse(WholeFile.Read(file), CultureInfo.InvariantCulture, out long endNs)
             ? TimeSpan.FromMilliseconds((endNs - BootClock.NowNs) / 1e6) : TimeSpan.Zero;
 
     public void KeepStart(ServiceRecord service) => WholeFile.Write(Started, string.Join(' ',
@@ -69,18 +52,6 @@ internal sealed class ServiceFiles(string runDirectory, string name)
     }
 
     private static string DirectoryIn(string runDirectory) => Path.Combine(runDirectory, "services");
-
-    private static string? TextOf(string path)
-    {
-        try
-        {
-            return File.Exists(path) ? File.ReadAllText(path) : null;
-        }
-        catch (FileNotFoundException)
-        {
-            return null;
-        }
-    }
 
     private string? TagOf(string volume) => new VolumeRunDirectory(runDirectory).AttachmentTagOf(volume);
 

@@ -39,56 +39,19 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         (await _systemd.RunAsync(["systemctl", "show", "--property=SystemState", "--value"], Systemctl.Limit))
             .Output.Trim() == "stopping";
 
-    public Task<string?> UnfitnessAsync(PeerServiceRequest request) => ProblemOfAsync(async () =>
-    {
-        ServiceDefinition service = request.Definition;
-        if ((RefusalOf(service) ??
-            service.Volumes.Select(Mounts.UnfitnessOf).OfType<string>().FirstOrDefault())
-            is { } problem)
-        {
-            return problem;
-        }
-
-        // A service that is in place may be adopted while it runs.
-        bool mayRun = service.Volumes.All(Mounts.IsInPlace) || StartOf(request.Service) is not null;
-        UnitFacts[] units = await _systemd.ShowAsync(
-            [.. service.AllUnits(), UnitsOf(request.Service, service).Target], default);
-        return units[..^1].Select(unit => UnfitnessOf(unit, unit.Name == service.CheckUnit(), mayRun))
-            .OfType<string>().FirstOrDefault() ?? await UnfitnessOfAddressAsync(request);
-    });
+    public Task<string?> UnfitnessAsync(PeerServiceRequest request) =>
+        ProblemOfAsync(FindUnfitnessAsync(request));
 
     public Task<string?> PrepareAsync(PeerFilesystemRequest request) => Mounts.PrepareAsync(request);
 
     public Task<string?> InstallAsync(string service, ServiceDefinition? definition) =>
-        ProblemOfAsync(() => WriteUnitsAsync(service, definition));
+        ProblemOfAsync(WriteUnitsAsync(service, definition));
 
     public Task<string?> StartAsync(ServiceRecord service, bool restarts, CancellationToken over) =>
-        ProblemOfAsync(() => StartUnitsAsync(service, restarts, over));
+        ProblemOfAsync(StartUnitsAsync(service, restarts, over));
 
-    public Task<string?> StopAsync(string service, CancellationToken over) => ProblemOfAsync(async () =>
-    {
-        ServiceFiles files = FilesOf(service);
-        ServiceDefinition definition = files.Installed!;
-        ServiceUnits units = UnitsOf(service, definition);
-
-        // The target's stop ends last, also if the stop of another unit has failed.
-        await _systemd.OrderAsync("stop", [units.Target], over);
-        bool hasVolumes = files.Start!.HasVolumes;
-        if (!hasVolumes)
-        {
-            await Mounts.DetachAsync(definition);
-        }
-
-        if (await Mounts.HolderAsync(definition, hasVolumes) is { } holder)
-        {
-            return holder;
-        }
-
-        await _systemd.OrderAsync("stop", [.. (await _systemd.ShowAsync(units.Running, over))
-            .Where(unit => !unit.IsDown).Select(unit => unit.Name)], over);
-        files.ForgetStart();
-        return null;
-    });
+    public Task<string?> StopAsync(string service, CancellationToken over) =>
+        ProblemOfAsync(StopUnitsAsync(service, over));
 
     public async Task<ServiceTrouble?> CheckAsync(ServiceRecord service, CancellationToken over)
     {
@@ -97,22 +60,19 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
             return new("it was not started, or is no longer permitted", s_downPatience);
         }
 
-        UnitFacts[] units = [];
-        if (await ProblemOfAsync(async () =>
-            {
-                units = await _systemd.ShowAsync(UnitsOf(service.Name, service.Definition).Running, over);
-                return null;
-            }) is { } unanswered)
+        Task<UnitFacts[]> shown = _systemd.ShowAsync(UnitsOf(service.Name, service.Definition).Running, over);
+        if (await ExitCodes.ProblemOfAsync(shown) is { } unanswered)
         {
             return new($"this node {unanswered}", s_checkPatience);
         }
 
+        UnitFacts[] units = await shown;
         if (Array.Find(units, unit => unit.IsDown) is { } down)
         {
             return new($"{down.Name} is {down.ActiveState}", s_downPatience);
         }
 
-        if (await ProblemOfAsync(() => RunCheckAsync(service.Definition, over)) is { } problem)
+        if (await ProblemOfAsync(RunCheckAsync(service.Definition, over)) is { } problem)
         {
             return new($"its check fails: {problem}", s_checkPatience);
         }
@@ -139,17 +99,9 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         }
     }
 
-    private static async Task<string?> ProblemOfAsync(Func<Task<string?>> work)
-    {
-        try
-        {
-            return await work();
-        }
-        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
-        {
-            return failure.Message;
-        }
-    }
+    // The work may return its problem, or throw it.
+    private static async Task<string?> ProblemOfAsync(Task<string?> work) =>
+        await ExitCodes.ProblemOfAsync(work) ?? await work;
 
     private static string? UnfitnessOf(UnitFacts unit, bool isCheck, bool mayRun) => unit switch
     {
@@ -164,20 +116,49 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         _ => null,
     };
 
+    private async Task<string?> FindUnfitnessAsync(PeerServiceRequest request)
+    {
+        ServiceDefinition service = request.Definition;
+        if ((RefusalOf(service) ??
+            service.Volumes.Select(Mounts.UnfitnessOf).OfType<string>().FirstOrDefault())
+            is { } problem)
+        {
+            return problem;
+        }
+
+        // A service that is in place may be adopted while it runs.
+        bool mayRun = service.Volumes.All(Mounts.IsInPlace) || StartOf(request.Service) is not null;
+
+        // With the target, systemd must answer even for a service that has no units.
+        UnitFacts[] units = await _systemd.ShowAsync(
+            [.. service.AllUnits(), UnitsOf(request.Service, service).Target], default);
+        return units[..^1].Select(unit => UnfitnessOf(unit, unit.Name == service.CheckUnit(), mayRun))
+            .OfType<string>().FirstOrDefault() ?? await UnfitnessOfAddressAsync(request);
+    }
+
     private async Task<string?> WriteUnitsAsync(string service, ServiceDefinition? definition)
     {
-        ServiceFiles files = FilesOf(service);
+        KeptValue<ServiceDefinition> kept = FilesOf(service).Installed;
+        ServiceDefinition? installed = kept.Read();
         (string Path, string Text)[] wanted = FilesOf(service, definition);
-        string[] outdated = [.. FilesOf(service, files.Installed).Select(one => one.Path)
+        string[] outdated = [.. FilesOf(service, installed).Select(one => one.Path)
             .Except(wanted.Select(one => one.Path), StringComparer.Ordinal)];
-        if (outdated.Length == 0 && (definition is null || files.Installed?.IsSameAs(definition) == true) &&
+        if (outdated.Length == 0 && (definition is null || installed?.IsSameAs(definition) == true) &&
             wanted.All(one => File.Exists(one.Path) && File.ReadAllText(one.Path) == one.Text))
         {
             return null;
         }
 
         Array.ForEach(Array.FindAll(outdated, File.Exists), File.Delete);
-        files.Installed = definition;
+        if (definition is null)
+        {
+            kept.Forget();
+        }
+        else
+        {
+            kept.Keep(definition);
+        }
+
         foreach ((string path, string text) in wanted)
         {
             _ = Directory.CreateDirectory(Path.GetDirectoryName(path)!);
@@ -235,6 +216,31 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         return null;
     }
 
+    private async Task<string?> StopUnitsAsync(string service, CancellationToken over)
+    {
+        ServiceFiles files = FilesOf(service);
+        ServiceDefinition definition = files.Installed.Read()!;
+        ServiceUnits units = UnitsOf(service, definition);
+
+        // The target's stop ends last, also if the stop of another unit has failed.
+        await _systemd.OrderAsync("stop", [units.Target], over);
+        bool hasVolumes = files.Start!.HasVolumes;
+        if (!hasVolumes)
+        {
+            await Mounts.DetachAsync(definition);
+        }
+
+        if (await Mounts.HolderAsync(definition, hasVolumes) is { } holder)
+        {
+            return holder;
+        }
+
+        await _systemd.OrderAsync("stop", [.. (await _systemd.ShowAsync(units.Running, over))
+            .Where(unit => !unit.IsDown).Select(unit => unit.Name)], over);
+        files.ForgetStart();
+        return null;
+    }
+
     // The record comes from the cluster, where a remote access can write it.
     private string? RefusalOf(ServiceDefinition service)
     {
@@ -263,7 +269,8 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         }
 
         FloatingAddress address = FloatingAddress.Find(text);
-        if (StartOf(request.Service) is not null && FilesOf(request.Service).Installed?.Address == text)
+        ServiceFiles files = FilesOf(request.Service);
+        if (files.Start is not null && files.Installed.Read()?.Address == text)
         {
             return null;
         }
