@@ -69,10 +69,7 @@ public sealed class LoopThread : IDisposable
 
             using var loop = new Loop(options, time);
             _started.SetResult(loop);
-            while (!_isStopping)
-            {
-                loop.DrainOrWait();
-            }
+            Serve(loop);
         }
         catch (Exception exception)
         {
@@ -84,6 +81,22 @@ public sealed class LoopThread : IDisposable
         finally
         {
             _ended.SetResult();
+        }
+    }
+
+    // A fault is told before the loop's disposal fails the calls that wait for it, so that they know why.
+    private void Serve(Loop loop)
+    {
+        try
+        {
+            while (!_isStopping)
+            {
+                loop.DrainOrWait();
+            }
+        }
+        catch (Exception exception)
+        {
+            _onFault(exception);
         }
     }
 }

@@ -174,16 +174,27 @@ internal static class ServeCommand
         NodeLifecycle host = parts.Host;
         report.Serve(() => host.Runtime?.Doing ?? "waits for 'qublk node init' or 'qublk node join'");
         HostLog.Ready(log, ProgramVersion.Text, Standing(host), settings.AdminSocket);
-        string? failed = await WatchAsync(host, manager, fault.Task, signals.NextAsync(), time);
+        Exception? failed = await WatchAsync(host, manager, fault.Task, signals.NextAsync(), time);
         report.End("drains: finishes the requests in flight");
-        if (failed is not null)
+        try
         {
-            // No orderly stop: the remaining components could hang waiting for the failed one.
-            HostLog.Failed(log, failed);
-            return output.Fail(ExitCode.Failure, failed);
+            // No orderly stop follows a fault: the other components could hang waiting for the failed one.
+            return failed is null
+                ? await EndAsync(signals.NextAsync(), parts.StopAsync(), output, log)
+                : Fail(failed, output, log);
         }
+        catch (ObjectDisposedException) when (fault.Task.IsCompleted)
+        {
+            // A loop has failed during the stop.
+            return Fail(await fault.Task, output, log);
+        }
+    }
 
-        return await EndAsync(signals.NextAsync(), parts.StopAsync(), output, log);
+    private static int Fail(Exception fault, Output output, ILogger log)
+    {
+        string problem = $"the daemon cannot continue and must be restarted: {fault.Message}";
+        HostLog.Failed(log, problem, fault is CommandException or IOException ? null : fault);
+        return output.Fail(ExitCode.Failure, problem);
     }
 
     private static async Task<int> EndAsync(Task<PosixSignal> again, Task stopped, Output output, ILogger log)
@@ -200,8 +211,8 @@ internal static class ServeCommand
         return (int)ExitCode.Success;
     }
 
-    // Returns null on a signal, or a description of the failure.
-    private static async Task<string?> WatchAsync(
+    // Returns null on a signal, or else the fault.
+    private static async Task<Exception?> WatchAsync(
         NodeLifecycle host, ServiceNotifier manager, Task<Exception> fault, Task<PosixSignal> signal,
         TimeProvider time)
     {
@@ -218,8 +229,7 @@ internal static class ServeCommand
 
             if (fault.IsCompleted || metadata.IsCompleted)
             {
-                Exception failure = await (fault.IsCompleted ? fault : metadata);
-                return $"the daemon cannot continue and must be restarted: {failure.Message}";
+                return await (fault.IsCompleted ? fault : metadata);
             }
 
             // No watchdog ping while a loop is stalled, so the service manager restarts the daemon.

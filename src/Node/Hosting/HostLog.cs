@@ -12,7 +12,7 @@ internal static partial class HostLog
     public static partial void Stopped(ILogger log);
 
     [LoggerMessage(32, LogLevel.Critical, "{Problem}")]
-    public static partial void Failed(ILogger log, string problem);
+    public static partial void Failed(ILogger log, string problem, Exception? defect);
 
     [LoggerMessage(33, LogLevel.Warning,
         "this process is not fully protected from memory pressure (see 'qublk doctor'); run it as root " +
