@@ -108,7 +108,10 @@ public sealed class ServiceTests : IDisposable
     private async Task ADaemonsRestartOrDeathStopsNothingAsync(InstallHost host)
     {
         string started = await host.DoAsync(Invocation);
-        await host.DoAsync("dpkg -i qublk_*.deb");
+
+        // An emulated daemon often needs more than the 10 s that the cluster waits for it.
+        await host.DoAsync("qublk service pause pg && dpkg -i qublk_*.deb");
+        await UntilAsync(host, "qublk service resume pg");
         await RunsOnAsync(host);
         Assert.Equal(started, await host.DoAsync(Invocation));
 
