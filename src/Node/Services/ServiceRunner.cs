@@ -20,7 +20,7 @@ internal sealed class ServiceRunner(string name, ClusterAccess cluster, IService
     private static readonly TimeSpan s_stopPause = TimeSpan.FromSeconds(5);
 
     // A service that is slow to pass its check must not be restarted for ever.
-    private static readonly Backoff s_startPauses = new(TimeSpan.FromSeconds(30), TimeSpan.FromMinutes(5));
+    private static readonly Backoff s_startPauses = new(TimeSpan.FromSeconds(30), TimeSpan.FromMinutes(30));
 
     // A service that leaves in any case waits no longer for a unit that has no limit of its own.
     private static readonly TimeSpan s_forcedLimit = TimeSpan.FromSeconds(90);

@@ -56,7 +56,9 @@ public sealed class ServiceTests
         Assert.Contains(
             "service-running", (await gamma.DoAsync("service", "explain", "web", "--json")).Output);
 
+        // The daemon stops what it has started, also without its files.
         gamma.Freeze();
+        Directory.Delete(gamma.Run + "/services", recursive: true);
         TestNode next = await cluster.NextHostAsync(gamma);
         await TestCluster.UntilServedAsync(next, "wal", next);
         gamma.Thaw();

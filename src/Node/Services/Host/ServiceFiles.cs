@@ -10,6 +10,11 @@ namespace Ublk.Node.Services.Host;
 /// <summary>What a host remembers of one service until its next boot, for the next daemon.</summary>
 internal sealed class ServiceFiles(string runDirectory, string name)
 {
+    private readonly Lock _lock = new();
+
+    // A daemon must stop what it has started, also if somebody has deleted the file.
+    private string? _started;
+
     /// <summary>Exists from the service's start to its stop.</summary>
     public string Started => PathOf("started");
 
@@ -22,7 +27,7 @@ internal sealed class ServiceFiles(string runDirectory, string name)
     public KeptValue<ServiceDefinition> Installed => new(PathOf("json"), AdminJson.Line.ServiceDefinition);
 
     public LocalStart? Start =>
-        WholeFile.Read(Started)?.Split(' ') is [string placedAt, .. var attachments]
+        ReadStarted()?.Split(' ') is [string placedAt, .. var attachments]
         ? new(ulong.Parse(placedAt, CultureInfo.InvariantCulture),
             attachments.All(tag => tag == TagOf(tag.Split(':')[0])), File.Exists(Lease))
         : null;
@@ -38,20 +43,45 @@ internal sealed class ServiceFiles(string runDirectory, string name)
         long.TryParse(WholeFile.Read(file), CultureInfo.InvariantCulture, out long endNs)
             ? TimeSpan.FromMilliseconds((endNs - BootClock.NowNs) / 1e6) : TimeSpan.Zero;
 
-    public void KeepStart(ServiceRecord service) => WholeFile.Write(Started, string.Join(' ',
+    public void KeepStart(ServiceRecord service) => KeepStarted(string.Join(' ',
         service.Definition.Volumes.Select(one => TagOf(one.Volume) ?? $"{one.Volume}:gone")
             .Prepend($"{service.PlacedAt}")));
 
-    public void KeepLease(TimeSpan time) =>
-        WholeFile.Write(Lease, $"{BootClock.NowNs + (long)time.TotalNanoseconds}");
+    public void KeepLease(TimeSpan time) => Write(Lease, $"{BootClock.NowNs + (long)time.TotalNanoseconds}");
 
     public void ForgetStart()
     {
-        File.Delete(Lease);
-        File.Delete(Started);
+        lock (_lock)
+        {
+            Array.ForEach(Array.FindAll([Lease, Started], File.Exists), File.Delete);
+            _started = null;
+        }
     }
 
     private static string DirectoryIn(string runDirectory) => Path.Combine(runDirectory, "services");
+
+    private string? ReadStarted()
+    {
+        lock (_lock)
+        {
+            return _started ??= WholeFile.Read(Started);
+        }
+    }
+
+    private void KeepStarted(string text)
+    {
+        lock (_lock)
+        {
+            Write(Started, text);
+            _started = text;
+        }
+    }
+
+    private void Write(string path, string text)
+    {
+        _ = Directory.CreateDirectory(DirectoryIn(runDirectory));
+        WholeFile.Write(path, text);
+    }
 
     private string? TagOf(string volume) => new VolumeRunDirectory(runDirectory).AttachmentTagOf(volume);
 

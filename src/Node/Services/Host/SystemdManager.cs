@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
@@ -28,6 +29,7 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
     private static readonly TimeSpan s_probeLimit = TimeSpan.FromSeconds(1);
 
     private readonly Systemctl _systemd = new(time);
+    private readonly ConcurrentDictionary<string, ServiceFiles> _files = new(StringComparer.Ordinal);
 
     public IEnumerable<string> Installed => ServiceFiles.NamesIn(settings.Run);
 
@@ -219,7 +221,9 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
     private async Task<string?> StopUnitsAsync(string service, CancellationToken over)
     {
         ServiceFiles files = FilesOf(service);
-        ServiceDefinition definition = files.Installed.Read()!;
+
+        // If the definition is lost, the target still ends all that requires it.
+        ServiceDefinition definition = files.Installed.Read() ?? new() { Volumes = [] };
         ServiceUnits units = UnitsOf(service, definition);
 
         // The target's stop ends last, also if the stop of another unit has failed.
@@ -314,7 +318,8 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
             : $"nothing accepts a connection at {place}";
     }
 
-    private ServiceFiles FilesOf(string service) => new(settings.Run, service);
+    private ServiceFiles FilesOf(string service) =>
+        _files.GetOrAdd(service, static (name, run) => new(run, name), settings.Run);
 
     private (string Path, string Text)[] FilesOf(string service, ServiceDefinition? definition) =>
         definition is null ? [] : [.. UnitsOf(service, definition).All()
