@@ -20,7 +20,7 @@ internal sealed record DrillMoment(long NowNs)
     /// </summary>
     public long? InSyncNs { get; init; }
 
-    /// <summary>Whether the drill's service has not answered at its address.</summary>
+    /// <summary>Whether the drill's service does not run, or has not answered at its address.</summary>
     public bool IsServiceDown { get; init; }
 
     /// <summary>A reason to abort; null for none.</summary>
@@ -109,7 +109,7 @@ internal sealed class DrillMachine(PeerDrillRequest peerRequest, long beganNs)
         }
         else if (overNs > 0 && moment.IsServiceDown)
         {
-            Abort ??= "the service did not answer this node at its address before the fault";
+            Abort ??= "the service did not run, or did not answer this node, before the fault";
         }
         else if (overNs > GraceNs)
         {

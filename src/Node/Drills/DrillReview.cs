@@ -83,7 +83,10 @@ internal sealed class DrillReview
             Stuck = machine.IsStuck ? UndoOf(_evidence.Drill, _evidence.Fault) : null,
             FailedNvmeRequests = _evidence.Nodes.Where(node => node.Node.Id == _request.Roles.NvmeClient)
                 .Sum(node => node.Events.Count(one => one.Error is not null)),
-            MissingProof = ["it began"], FailedUsers = [.. _evidence.Seen.FailedUsers],
+            MissingProof = ["it began"],
+            FailedUsers = [.. _evidence.Seen.FailedUsers
+                .Append(machine.HasRecovered ? null : _evidence.Seen.DoubtOfService).OfType<string>()],
+            MovesService = _request.Scenario.Silences || _request.Scenario.Harm == Harm.Move,
             LacksFailover = _request.Scenario.Silences && !_request.Roles.HitsWitness && hosts.Count < 2,
         };
         DrillReport report = Outline();

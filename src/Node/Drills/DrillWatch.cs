@@ -39,7 +39,7 @@ internal sealed class DrillWatch(DrillContext services, OpenDrill drill, long be
         Writes = _nodes.Sum(node => node.Writes),
         Errors = _nodes.Where(node => node.Node.Name == Seen.Hosts.LastOrDefault()).Sum(node => node.Errors),
         Fault = _fault, InSyncNs = Seen.InSyncNs, Alarm = _rules.AlarmAt(BootClock.NowNs),
-        IsServiceDown = Service is { IsDown: true },
+        IsServiceDown = Service is { IsDown: true } || Seen.DoubtOfService is not null,
     });
 
     /// <summary>What each node has delivered so far.</summary>

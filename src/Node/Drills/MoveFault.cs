@@ -17,7 +17,8 @@ internal sealed class MoveFault(ClusterAccess cluster, PeerDrillRequest request,
     private readonly string[] _volumes =
         request.Request.Volume is { } named ? [DrillVolume.Name, named] : [DrillVolume.Name];
 
-    public string UndoByHand => $"qublk volume attach {_volumes[^1]}";
+    public string UndoByHand => request.Request.Service is { } service
+        ? $"qublk service explain {service}" : $"qublk volume attach {_volumes[^1]}";
 
     public async Task BeginAsync()
     {

@@ -36,6 +36,12 @@ internal sealed class Observations(OpenDrill drill)
         .Select(volume => FailureOfUsers(volume.Last)?.Text).OfType<string>()
         .Distinct(StringComparer.Ordinal);
 
+    /// <summary>Why the drill's service was not known to run at the last look; null if it was.</summary>
+    public string? DoubtOfService => _volumes.Values.Select(volume => volume.Last)
+        .Where(volume => volume.View.Service is { } name && name == drill.Order.Request.Service)
+        .SelectMany(volume => volume.Findings)
+        .FirstOrDefault(finding => finding.Code == FindingCode.ServiceNotRunning)?.Text;
+
     /// <summary>Sentences for the report.</summary>
     public IEnumerable<string> Lines =>
     [

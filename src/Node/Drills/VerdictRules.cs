@@ -44,6 +44,9 @@ internal sealed record VerdictFacts(DrillRequest Request, Judgement Judgement)
     public IReadOnlyList<string> FailedUsers { get; init; } = [];
 
     public ServiceReport? Service { get; init; }
+
+    /// <summary>Whether the service should end on another node than it began on.</summary>
+    public bool MovesService { get; init; }
 }
 
 /// <summary>Decides a drill's verdict: by safety first, then by doubts, then by the objectives.</summary>
@@ -103,10 +106,19 @@ internal static class VerdictRules
         If(facts is { AreImagesEqual: null, ResyncSeconds: not null }, "the images could not be compared"),
     ];
 
+    private static string? MissOfPlace(ServiceReport? service, bool moves) => service?.Hosts switch
+    {
+        [var first, ..] when moves && service.Hosts[^1] == first =>
+            $"no other node has taken service {service.Name} over from node {first}",
+        [var first, _, ..] when !moves => $"service {service.Name} has left node {first}",
+        _ => null,
+    };
+
     private static IEnumerable<string?> MissesOf(VerdictFacts facts) =>
     [
         If(facts.LacksFailover, "the volume did not fail over"),
         If(facts.Service is { IsUp: false }, $"service {facts.Service?.Name} does not answer any more"),
+        MissOfPlace(facts.Service, facts.MovesService),
         .. facts.FailedUsers,
         If(facts.FailedNvmeRequests > 0, $"{facts.FailedNvmeRequests} requests of the NVMe host failed"),
         If(facts.RecoverySeconds > facts.Request.MaxRecoverySeconds,

@@ -43,6 +43,22 @@ public sealed class ServiceDrillTests
 
     [Fact]
     [Trait("Kind", "Long")]
+    public Task AServiceThatNoSpareCanRunFailsTheDrill() => ServiceCluster.RunAsync(async cluster =>
+    {
+        await cluster.CreateAsync(cluster.Gamma);
+        await cluster.SettleAsync();
+        await cluster.Drills.UntilReadyAsync();
+        await File.WriteAllTextAsync(cluster[cluster.Alpha].Broken, "");
+        await File.WriteAllTextAsync(cluster[cluster.Beta].Broken, "");
+        Outcome outcome = await cluster.Drills.AskAsync(
+            ["cut-off", "--service", "web", "--confirm", "gamma", "--for", "8s",
+             "--max-resync", "30s", "--json"]);
+        Assert.Equal("fail", DrillCluster.VerdictOf(outcome.Json));
+        Assert.Contains("no other node has taken service web over", $"{outcome.Json.GetProperty("reasons")}");
+    });
+
+    [Fact]
+    [Trait("Kind", "Long")]
     public Task AServiceThatStaysDownFailsTheDrill() => ServiceCluster.RunAsync(async cluster =>
     {
         await cluster.CreateAsync(cluster.Gamma);
