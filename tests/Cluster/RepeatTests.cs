@@ -1,4 +1,5 @@
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Services;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;
@@ -26,6 +27,7 @@ public sealed class RepeatTests
             await ChangeTheRestAsync(cluster.Alpha, cluster.Beta);
             await LoseANodeAsync(cluster);
         });
+        await ServiceCluster.RunAsync(ChangeServicesAsync);
         Assert.Empty(AutomationPage.ClusterCommands.Keys.Except(_run, StringComparer.Ordinal));
     }
 
@@ -152,6 +154,23 @@ public sealed class RepeatTests
         await AlwaysAsync(one, "drill stop --all");
         await RepeatAsync(one, other, "drill allow");
         await RepeatAsync(one, other, "drill clean", isNeeded: false);
+    }
+
+    private async Task ChangeServicesAsync(ServiceCluster cluster)
+    {
+        await RepeatAsync(
+            cluster.Alpha, cluster.Beta,
+            $"service create web {string.Join(' ', ServiceCluster.Parts)} --node alpha --if-not-exists");
+        await cluster.SettleAsync();
+        foreach (string line in (string[])
+        [
+            "service move web beta", "service set web --check none", "service pause web",
+            "service resume web", "service stop web", "service start web",
+            "service delete web --yes --if-exists",
+        ])
+        {
+            await RepeatAsync(cluster.Alpha, cluster.Beta, line);
+        }
     }
 
     private async Task LoseANodeAsync(TestCluster cluster)
