@@ -85,6 +85,11 @@ internal sealed class TestNetwork : IDisposable
         "add table ip test; add chain ip test in { type filter hook input priority 0; }; " +
         $"add rule ip test in ip saddr {AddressOf(from)} tcp dport 7450-7452 drop");
 
+    /// <summary>Limits what a node receives to a rate of tc, such as 20mbit.</summary>
+    public Task LimitAsync(int node, string rate) => Qublk.ToolAsync(
+        "tc", "-n", _switch.Name, "qdisc", "add", "dev", $"to{node}", "root", "tbf", "rate", rate,
+        "burst", "64k", "latency", "20ms");
+
     /// <summary>Degrades a node's link until it is restored.</summary>
     /// <param name="node">Index of the node.</param>
     /// <param name="from">Faults of outgoing traffic.</param>

@@ -36,13 +36,15 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         Mistake.AnswersMakeWhole, Mistake.FlushWithoutWhatIsTouched, Mistake.SourceKnowsAll,
         Mistake.UnsettledShown, Mistake.LedNotTouched, Mistake.LeaderNotStamped, Mistake.GrantsOfOthersVoid,
         Mistake.PartedLeaderTrusted, Mistake.FullDiskFails, Mistake.FormerAppliedKept,
-        Mistake.UnreadBlockLost, Mistake.FailureForgotten, Mistake.AbsenceTrusted,
+        Mistake.UnreadBlockLost, Mistake.FailureForgotten,
         Mistake.PieceBesideFormerWrite, Mistake.FlushedBeyondBrokenClaim, Mistake.JoinForgetsOutOfOrder,
         Mistake.LearnerNeedNotSync, Mistake.PositionWithoutLease, Mistake.HoldIgnored,
         Mistake.GhostHidesWrite, Mistake.ImageNotChecked, Mistake.LivePageReadyAtOnce,
         Mistake.OldSampleTrusted, Mistake.PageOfAnotherMounting, Mistake.ClosedWithoutSync,
         Mistake.ClosedWithoutVersions, Mistake.CloseOutlivesOpening, Mistake.CopyIsSource,
-        Mistake.CopyNotCompared, Mistake.CopiesShareAnOutage,
+        Mistake.CopyNotCompared, Mistake.CopiesShareAnOutage, Mistake.OldChangeForgotten,
+        Mistake.TableWithoutPast, Mistake.CopiedChangesNotNoted, Mistake.StaleChangesTrusted,
+        Mistake.TargetsChangesIgnored, Mistake.CopyIgnoresNetwork,
     ];
 
     private readonly WorldPools _pools = new();

@@ -109,6 +109,9 @@ internal sealed record ReplicaStatus
     /// <summary>Bytes allocated to its image on disk; null if unknown.</summary>
     public long? AllocatedBytes { get; init; }
 
+    /// <summary>The number of its image's extents; null unless that is on XFS.</summary>
+    public long? Extents { get; init; }
+
     /// <summary>When its image was last written; null if unknown.</summary>
     public DateTimeOffset? WrittenAt { get; init; }
 }
@@ -136,6 +139,9 @@ internal sealed record PlaceReport(
 
     /// <summary>Recent resync rate in bytes per second; null if unknown.</summary>
     public long? CopiedBytesPerSecond { get; init; }
+
+    /// <inheritdoc cref="VolumePlaceStatus.SlowLinkBytesPerSecond"/>
+    public long? SlowLinkBytesPerSecond { get; init; }
 }
 
 /// <summary>A scrub as reported by the node that runs it.</summary>

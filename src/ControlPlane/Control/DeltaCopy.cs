@@ -109,10 +109,12 @@ internal sealed class DeltaCopy(IDeltaSource source, IRestoredVolume volume, int
 
     private static IEnumerable<List<ByteRange>> Batches(IEnumerable<ByteRange> ranges, int maxBytes)
     {
+        // The source reads the ranges of a call one after another, within the call's time limit.
+        const int MaxRanges = 256;
         (List<ByteRange> batch, long bytes) = ([], 0);
         foreach (ByteRange piece in DataRanges.Pieces(ranges, CoarseBytes))
         {
-            if (bytes + piece.LengthBytes > maxBytes)
+            if (bytes + piece.LengthBytes > maxBytes || batch.Count == MaxRanges)
             {
                 yield return batch;
                 (batch, bytes) = ([], 0);

@@ -274,6 +274,10 @@ internal static partial class FindingCode
     /// <remarks>If this lasts, check the speed of its disk and network.</remarks>
     public const string ReplicaBehind = "replica-behind";
 
+    /// <summary>The link to a replica's node carries less than the host writes.</summary>
+    /// <remarks>Make that link faster, move the replica to another node, or limit the volume.</remarks>
+    public const string ReplicaLinkSlow = "replica-link-slow";
+
     /// <summary>A replica may have lost unflushed writes in a power cut or a disk failure.</summary>
     /// <remarks>No action is needed. It resyncs when the volume is served.</remarks>
     public const string ReplicaMemoryLost = "replica-memory-lost";

@@ -54,6 +54,7 @@ internal static class FindingSummaries
         [FindingCode.ReplicaDiskFailed] = "a replica's disk has failed",
         [FindingCode.ReplicaExcluded] = "a replica is excluded",
         [FindingCode.ReplicaFileMissing] = "a replica's file is missing",
+        [FindingCode.ReplicaLinkSlow] = "a replica's link is too slow",
         [FindingCode.ReplicaMemoryLost] = "a replica may have lost unflushed writes",
         [FindingCode.ReplicaNoSpace] = "a replica's disk is full",
         [FindingCode.ReplicaNodeSilent] = "a replica's node does not answer",

@@ -16,7 +16,7 @@ internal static class ReplicaCauses
 
     // For an excluded replica, ExclusionCauses tells how far it has come.
     private static readonly ReplicaCause[] s_stages =
-        [MemoryLost, Learning, Stale, Behind, Resyncing, Unknown];
+        [MemoryLost, Learning, Stale, LinkSlow, Behind, Resyncing, Unknown];
 
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } = [Damaged, First];
@@ -135,6 +135,15 @@ internal static class ReplicaCauses
             $"{Of(s, replica)} is stale{Progress(s, replica)}. It was not in sync when the volume was last " +
             "attached, and may lack writes that the others have. The cluster resyncs it by itself while " +
             "enough replicas answer, and so does an attach.", OperatorCommand.Show(s.Volume));
+
+    private static Finding? LinkSlow(VolumeSituation s, ReplicaStanding replica) =>
+        s.Phase != VolumePhase.Serving || replica.IsInSync ||
+        replica.Facts?.SlowLinkBytesPerSecond is not { } rate ? null :
+        Bad(FindingCode.ReplicaLinkSlow, replica,
+            $"{Of(s, replica)} cannot keep up: the link from node {s.AttachedNode} to node {replica.Node} " +
+            $"carries only {Sizes.Format(rate)} a second for it, and the host writes more; " +
+            $"{ReplicaRemedy.Meanwhile(s, replica)}. Make that link faster, replace the replica on a node " +
+            "with a faster one, or limit the volume's bandwidth.", OperatorCommand.ShowNode(replica.Node));
 
     private static Finding? Behind(VolumeSituation s, ReplicaStanding replica) =>
         s.Phase != VolumePhase.Serving || !replica.IsBehind ? null : Bad(FindingCode.ReplicaBehind, replica,

@@ -61,6 +61,9 @@ internal sealed record ReplicaFacts
 
     /// <summary>What its snapshots take, if its disk has no space for another; otherwise null.</summary>
     public long? CrowdingSnapshotBytes { get; init; }
+
+    /// <inheritdoc cref="VolumePlaceStatus.SlowLinkBytesPerSecond"/>
+    public long? SlowLinkBytesPerSecond { get; init; }
 }
 
 /// <summary>

@@ -20,6 +20,9 @@ internal sealed record DiskSurvey(
 
     public long TotalBytes { get; private init; }
 
+    /// <summary>The number of each image's extents, by its path; null where that is unknown.</summary>
+    public required IReadOnlyDictionary<string, long?> Extents { get; init; }
+
     /// <summary>Null unless the disk lies in a file, and something is wrong with that.</summary>
     public DiskFileFault? FileFault { get; private init; }
 
@@ -49,6 +52,9 @@ internal sealed record DiskSurvey(
             images.ToDictionary(path => path, AllocatedBytesOf, StringComparer.Ordinal),
             images.ToDictionary(
                 path => path, path => new DateTimeOffset(File.GetLastWriteTimeUtc(path)),
-                StringComparer.Ordinal));
+                StringComparer.Ordinal))
+        {
+            Extents = images.ToDictionary(path => path, Xfs.ExtentsOf, StringComparer.Ordinal),
+        };
     }
 }

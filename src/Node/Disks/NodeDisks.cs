@@ -17,6 +17,7 @@ internal sealed class NodeDisks(
 
     // By the disks' names, because a writer keeps its own when the disk moves to another path.
     private readonly ConcurrentDictionary<string, Contention> _contentions = new(StringComparer.Ordinal);
+    private readonly Contention _network = new(isPaced) { IsNetwork = true };
 
     /// <summary>The setting 'keep-free' in bytes, for a filesystem of a given size.</summary>
     public required Func<long, long> KeptFreeOfData { get; init; }
@@ -57,7 +58,8 @@ internal sealed class NodeDisks(
     }
 
     private NodeDisk Of(DiskRecord disk) => _known.GetOrAdd(FolderOf(disk), folder => new NodeDisk(
-        disk.Name, folder, disk.Path is null, _contentions.GetOrAdd(disk.Name, _ => new(isPaced)), time)
+        disk.Name, folder, disk.Path is null,
+        _contentions.GetOrAdd(disk.Name, _ => new(isPaced) { Network = _network }), time)
     {
         KeptFreeOf = disk.Path is null ? KeptFreeOfData : _ => 0,
         OnUnreadable = () => OnUnreadable?.Invoke(disk.Name),

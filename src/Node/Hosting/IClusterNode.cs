@@ -8,6 +8,7 @@ using Ublk.Node.Peers;
 using Ublk.Node.Services.Host;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
+using Ublk.Replication.Pacing;
 
 namespace Ublk.Node.Hosting;
 
@@ -69,6 +70,9 @@ internal interface IClusterNode
 internal interface INodeStorage
 {
     string DataDirectory { get; }
+
+    /// <summary>Makes transfers yield to the commits of this node's volumes.</summary>
+    BackgroundPace Background { get; }
 
     /// <summary>The last scrub of each volume that is attached here, with the volume's ID.</summary>
     IEnumerable<(string Volume, ScrubState? State)> Scrubs { get; }

@@ -4,6 +4,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
+using Ublk.Replication.Pacing;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 
@@ -21,6 +22,8 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
     private long? _sweptAt;
 
     public string DataDirectory => node.Directory.Root.TrimEnd('/');
+
+    public BackgroundPace Background => Own.First.Background;
 
     public IEnumerable<(string Volume, ScrubState? State)> Scrubs =>
         node.Volumes.All.Select(served => (served.Id, served.Scrubber.State));

@@ -262,7 +262,10 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         var freezes = new VolumeFreezes(host.Hook, host.Run, time);
         freezes.Resume();
         WriterSide.Map(context.Rpcs, volumes, freezes, metadata);
-        var rpcs = new PeerRpcClient(context.Rpcs, identity.Node, peers.To, time);
+        var rpcs = new PeerRpcClient(context.Rpcs, identity.Node, peers.To, time)
+        {
+            Pace = host.Replicas.Disks.First.Background,
+        };
         var store = new SnapshotStore(host, settings.SnapshotRoom, rpcs, metadata.Levels);
         store.Open(context.Rpcs);
         var control = new SynchronizedController(identity.Node, settings.Control, time);

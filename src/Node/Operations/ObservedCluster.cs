@@ -436,6 +436,7 @@ internal sealed class ObservedCluster
                 ReportOf(replica.Node)?.ScheduleSpaceBytes?.GetValueOrDefault(replica.Disk) == 0
                 ? status.SnapshotBytes : null,
             CountsWhereWhole = PlaceOf(volume, replica)?.CountsWhereWhole ?? false,
+            SlowLinkBytesPerSecond = PlaceOf(volume, replica)?.SlowLinkBytesPerSecond,
         };
     }
 

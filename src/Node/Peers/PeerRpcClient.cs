@@ -2,6 +2,7 @@ using System.Text.Json;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Replication.Pacing;
 
 namespace Ublk.Node.Peers;
 
@@ -11,6 +12,9 @@ internal sealed class PeerRpcClient(
     RpcRoutes own, uint ownNumber, Func<string, PeerHttp> wayTo, TimeProvider time) : IRpcClient
 {
     private static readonly TimeSpan s_readLimit = TimeSpan.FromSeconds(60);
+
+    /// <summary>Makes reads from other nodes yield to this node's commits.</summary>
+    public BackgroundPace Pace { get; init; } = new(new Contention(), time);
 
     // Nothing of the buffer's size is allocated: a garbage collection would stop the loops of both nodes.
     public Task ReadAsync(
@@ -24,8 +28,10 @@ internal sealed class PeerRpcClient(
 
         byte[] body = JsonSerializer.SerializeToUtf8Bytes(
             new PeerBytesRequest(source, offsetBytes, buffer.Length), PeerJson.Default.PeerBytesRequest);
-        return WithinAsync(
-            node, s_readLimit, late => wayTo(node.Address).ReadAsync(path, body, buffer, late),
+        return Pace.TransferAsync(
+            () => WithinAsync(
+                node, s_readLimit, late => wayTo(node.Address).ReadAsync(path, body, buffer, late),
+                cancellationToken),
             cancellationToken);
     }
 

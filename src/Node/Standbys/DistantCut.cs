@@ -4,12 +4,14 @@ using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
+using Ublk.Replication.Pacing;
 using Ublk.Replication.Snapshots;
 
 namespace Ublk.Node.Standbys;
 
 /// <summary>A reading in another cluster, within a limit on bandwidth. Another node renews it.</summary>
-internal sealed class DistantCut(SourceCluster source, ReadingView view, BandwidthLimit limit) : IDeltaSource
+internal sealed class DistantCut(
+    SourceCluster source, ReadingView view, BandwidthLimit limit, BackgroundPace pace) : IDeltaSource
 {
     public long SizeBytes => view.SizeBytes;
 
@@ -50,7 +52,14 @@ internal sealed class DistantCut(SourceCluster source, ReadingView view, Bandwid
         Endpoint<TRequest, byte[]> endpoint, TRequest request, Memory<byte> buffer,
         CancellationToken ended) => limit.RunAsync(
         buffer.Length,
-        () => source.CallAsync(
-            late => source.Client.CallAsync(endpoint.For(view.Id), request, buffer, late), ended),
+        async () =>
+        {
+            int length = 0;
+            await pace.TransferAsync(
+                async () => length = await source.CallAsync(
+                    late => source.Client.CallAsync(endpoint.For(view.Id), request, buffer, late), ended),
+                ended);
+            return length;
+        },
         ended);
 }

@@ -91,14 +91,15 @@ internal sealed class PullWriter(ClusterAccess cluster, TimeProvider time, Cance
             rate == 0 ? long.MaxValue : rate / 8 / DeltaCopy.CoarseBytes, 1,
             BlocksRequest.MaxBytes / DeltaCopy.CoarseBytes);
         var copy = new DeltaCopy(
-            new DistantCut(source, request.Cut, limit), target, (int)pieces * DeltaCopy.CoarseBytes);
+            new DistantCut(source, request.Cut, limit, cluster.Node.Storage.Background), target,
+            (int)pieces * DeltaCopy.CoarseBytes);
         IReadOnlyList<ByteRange> ranges = await copy.RangesAsync(
             volume.Common?.OtherMark, (await PresentAsync()).Changed,
             async () => (await target.AskPresentAsync(present => present.DataAsync(ended), ended))
                 .Aggregate(DataRanges.Union),
             ended);
 
-        // The ranges are whole regions. Only if these do not fit is it worth a comparison of their blocks.
+        // The ranges may be whole regions. Only if they do not fit is it worth a comparison of their blocks.
         long most = ranges.Sum(range => range.LengthBytes);
         if (most > 0 && await target.Space.ShortageAsync(most, most) is not null)
         {

@@ -127,7 +127,7 @@ internal sealed partial class NodeReplicas
         return status with
         {
             AllocatedBytes = bytes, WrittenAt = survey.WrittenAt[status.Image],
-            CopiesFully = disk.LacksReflinks,
+            Extents = survey.Extents[status.Image], CopiesFully = disk.LacksReflinks,
         };
     }
 

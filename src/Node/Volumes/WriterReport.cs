@@ -23,6 +23,7 @@ internal static class WriterReport
             MissingRegions = place.MissingRegions,
             SkippedRegions = place.SkippedRegions,
             CopiedBytesPerSecond = place.CopiedBytesPerSecond,
+            SlowLinkBytesPerSecond = place.SlowLinkBytesPerSecond,
         })],
         LacksLease = !volume.HasLease,
     };

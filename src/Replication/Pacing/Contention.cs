@@ -20,6 +20,14 @@ public sealed class Contention(bool isPaced = true)
     // With a factor of 2, a client on the same two processors kept half of its rate.
     private const int PausePerLoss = 5;
 
+    // On a network, the lost time is about what the copy had of the link, so it keeps a third of that. A
+    // reader may have many MiB on their way when a pause begins, and so needs longer ones.
+    private const int NetworkPausePerLoss = 2;
+    private const long MaxNetworkPauseNs = 1_000_000_000;
+
+    // Nobody sees when bytes leave the queues of a socket and of the switches.
+    private const long TransferNs = 100_000_000;
+
     private readonly Lock _gate = new();
     private long _bulkBegun;
     private long _bulkEnded;
@@ -27,8 +35,17 @@ public sealed class Contention(bool isPaced = true)
     private long _copiesQueued;
     private long _copiesEnded;
     private long _usedAt = long.MinValue / 2;
+    private long _transferredAt = long.MinValue / 2;
     private long _chargedUntil = long.MinValue;
     private long _pausedUntil = long.MinValue;
+
+    /// <summary>
+    /// The same for the copies on the node's network, which its disks share; null for none.
+    /// </summary>
+    public Contention? Network { get; init; }
+
+    /// <summary>Whether this is a <see cref="Network"/>.</summary>
+    public bool IsNetwork { get; init; }
 
     /// <summary>Requests that bulk writes have delayed so far.</summary>
     internal long Delays => Volatile.Read(ref _delays);
@@ -49,6 +66,11 @@ public sealed class Contention(bool isPaced = true)
     internal void BeginBulk() => Interlocked.Increment(ref _bulkBegun);
 
     internal void EndBulk() => Interlocked.Increment(ref _bulkEnded);
+
+    /// <summary>Bytes of a copy are sent or received.</summary>
+    internal void OnTransfer(long now) => Volatile.Write(ref _transferredAt, now);
+
+    internal bool HadTransferSince(long time) => time < Volatile.Read(ref _transferredAt) + TransferNs;
 
     /// <summary>Notes a host's read or write, from this node or another.</summary>
     internal void OnHostRequest(long now)
@@ -84,8 +106,10 @@ public sealed class Contention(bool isPaced = true)
             // writes were still in flight, it was no rest.
             long from = Math.Max(now - lostNs, _chargedUntil);
             _chargedUntil = Math.Max(now, from);
-            long until = Math.Max(from, _pausedUntil) + (1 + PausePerLoss) * (_chargedUntil - from);
-            Volatile.Write(ref _pausedUntil, Math.Min(until, now + MaxPauseNs));
+            (int perLoss, long maxNs) =
+                IsNetwork ? (NetworkPausePerLoss, MaxNetworkPauseNs) : (PausePerLoss, MaxPauseNs);
+            long until = Math.Max(from, _pausedUntil) + (1 + perLoss) * (_chargedUntil - from);
+            Volatile.Write(ref _pausedUntil, Math.Min(until, now + maxNs));
             Volatile.Write(ref _delays, _delays + 1);
         }
     }

@@ -254,10 +254,17 @@ internal sealed class WritePacer : IBlockCompletion
         bool isFlush = entry.Request.Operation == BlockOperation.Flush;
         ref UsualLatency usual = ref isFlush ? ref _flush
             : ref IsDurable(entry.Request) ? ref _durableWrite : ref _write;
-        long lost = usual.Add(now - entry.BeganAt, _contention.HadBulkSince(entry.Mark));
-        if (lost > 0)
+        bool hadBulk = _contention.HadBulkSince(entry.Mark);
+        bool hadTransfer = _contention.Network?.HadTransferSince(entry.BeganAt) == true;
+        long lost = usual.Add(now - entry.BeganAt, hadBulk || hadTransfer);
+        if (lost > 0 && hadBulk)
         {
             _contention.OnDelayed(lost, now);
+        }
+
+        if (lost > 0 && hadTransfer)
+        {
+            _contention.Network!.OnDelayed(lost, now);
         }
     }
 

@@ -58,6 +58,7 @@ internal sealed partial class Admissions
             }
         }
 
+        Copies.Hurry(first, last);
         Copies.Begin();
     }
 
@@ -107,6 +108,7 @@ internal sealed partial class Admissions
         int usual = RegionsNow(underWay);
         RegionCopy? copy =
             underWay < usual + WantedAtOnce ? NextCopy(join => join.Backlog!.TakeWanted()) : null;
+        copy?.IsUrgent = true;
         if (copy is null && underWay < usual && Now >= _nextUsual)
         {
             copy = NextCopy(join => join.Backlog!.TakeNext(join.Survey?.Frontier ?? int.MaxValue));
@@ -146,15 +148,17 @@ internal sealed partial class Admissions
 
     private RegionCopy CopyOf(int region, int source, int target, Join join)
     {
-        (long OffsetBytes, int LengthBytes) range = _volume!.Absences.Within(
-            target, region, StoreFormat.RangeOfRegion(region, _membership.SizeBytes));
+        (long OffsetBytes, int LengthBytes) range = StoreFormat.RangeOfRegion(region, _membership.SizeBytes);
+        bool isNew = join.Backlog!.New.Contains(region);
+        SessionFeatures ofBoth = _effects.FeaturesOf(source) & _effects.FeaturesOf(target);
         join.Rewrites ??= new RewriteStreak(_options.RewriteStreak);
         return new RegionCopy(
             Copies, region, range, source, ReplicaMask.Of(target),
             join.HasFailed ? ReplicaMask.Of(target) : default, [], mendsSource: false)
         {
-            IsNew = join.Backlog!.New.Contains(region) ||
-                range.LengthBytes == StoreFormat.RegionBytes && join.Rewrites.TakeUncompared(),
+            IsNew = isNew || range.LengthBytes == StoreFormat.RegionBytes && join.Rewrites.TakeUncompared(),
+            Changes = !isNew && !join.HasFailed && ofBoth.HasFlag(SessionFeatures.Changes)
+                ? new(Copies, target) : null,
         };
     }
 
@@ -191,6 +195,13 @@ internal sealed partial class Admissions
             ulong issued = Math.Min(copy.Issued, _volume!.Window.Next - 1);
             RequestId id = _ids.Next();
             join.Closing.Add(id.Value, copy.Region);
+            if (copy.Changes?.Blocks is var (lower, upper))
+            {
+                _effects.Send(
+                    place,
+                    new ChangedBlocks(_options.Epoch, id, copy.Region, copy.Changes.Since, lower, upper));
+            }
+
             _effects.Send(place, new RegionDone(
                 _options.Epoch, id, copy.Region, new Sequence(issued)));
         }

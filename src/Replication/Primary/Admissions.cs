@@ -37,6 +37,7 @@ internal sealed partial class Admissions : IReplicaAnswers
         _watch = new HostWatch(() => Now, _pace.OnAnswered);
         Copies = new RegionCopies(options, ids, effects)
         {
+            Turns = new CopyTurns(options.Network),
             Next = NextCopy,
             Position = () => new Sequence(_volume!.Window.Next - 1),
             Others = () => _volume!.Replicas.Useful,
@@ -65,8 +66,6 @@ internal sealed partial class Admissions : IReplicaAnswers
         const ReplicaFlags Unsound = ReplicaFlags.Voided | ReplicaFlags.Failed;
         bool isSound = (state.Flags & Unsound) == ReplicaFlags.None;
         _impasse.OnState(place, isSound);
-        bool isAsItWas = isOurs && isSound && state.Flags.HasFlag(ReplicaFlags.MemoryIntact);
-        volume.Absences.Return(place, isAsItWas, state.Applied.Value);
         if (!isOurs)
         {
             _joins[place] = new Join(JoinStage.Claiming);

@@ -1,3 +1,4 @@
+using Ublk.Replication.Pacing;
 using Ublk.Replication.State;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
@@ -122,6 +123,9 @@ public sealed record PrimaryOptions
     /// served, and a second outage in that time makes the host wait for the comparison.
     /// </summary>
     public int RegionsAfterOutage { get; init; } = 256;
+
+    /// <summary>The network on which resyncs yield to commits; null if they do not.</summary>
+    public Contention? Network { get; init; }
 
     /// <summary>How the volume serves.</summary>
     public VolumeOptions Serving { get; init; } = new();

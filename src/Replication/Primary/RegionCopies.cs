@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.State;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
@@ -30,6 +31,7 @@ internal sealed class RegionCopies
 
     private enum QuestionKind : byte
     {
+        Changes,
         Digests,
         Blocks,
         Overlay,
@@ -37,7 +39,9 @@ internal sealed class RegionCopies
     }
 
     /// <summary>The clock, as of this event.</summary>
-    public long Now { get; set; }
+    public long Now { get => Turns.Now; set => Turns.Now = value; }
+
+    public CopyTurns Turns { get; init; } = new(network: null);
 
     /// <summary>The next copy, given the number in flight; null if none may begin now.</summary>
     public required Func<int, RegionCopy?> Next { get; init; }
@@ -84,6 +88,15 @@ internal sealed class RegionCopies
         _isBeginning = false;
     }
 
+    /// <summary>A request waits for some regions, so their copies do not yield any more.</summary>
+    public void Hurry(int firstRegion, int lastRegion)
+    {
+        foreach (RegionCopy copy in _current)
+        {
+            copy.IsUrgent |= copy.Region >= firstRegion && copy.Region <= lastRegion;
+        }
+    }
+
     /// <summary>The replicas with a reply outstanding for at least the given time.</summary>
     /// <param name="limitNs">How long, in nanoseconds.</param>
     public ReplicaMask SilentFor(long limitNs)
@@ -117,6 +130,15 @@ internal sealed class RegionCopies
 
         _questions.Clear();
         _current.Clear();
+    }
+
+    /// <summary>Handles a replica's list of changed blocks.</summary>
+    public void OnChanges(int place, in ChangedBlocks changes)
+    {
+        if (TryTake(changes.Id, place, QuestionKind.Changes, out RegionQuery question))
+        {
+            question.Copy.Changes!.OnAnswer(question.Copy, place, changes);
+        }
     }
 
     /// <summary>Handles received digests.</summary>
@@ -211,6 +233,10 @@ internal sealed class RegionCopies
         }
     }
 
+    internal void AskChanges(RegionCopy copy, int place, Sequence since) => _effects.Send(
+        place,
+        new ChangesRequest(_epoch, Ask(copy, place, QuestionKind.Changes), copy.Region, since, Position()));
+
     internal void AskDigests(
         RegionCopy copy, int place, Sequence position, long offsetBytes, int lengthBytes) => _effects.Send(
         place, new DigestsRequest(
@@ -222,7 +248,7 @@ internal sealed class RegionCopies
     internal void NoteLost(RegionCopy copy, long offsetBytes) =>
         _effects.BlockLost(copy.Source, offsetBytes);
 
-    internal void AskBlocks(RegionCopy copy, int place, ulong[] wanted)
+    internal void AskBlocks(RegionCopy copy, int place, BlockSet wanted)
     {
         copy.BlocksQuestion = Ask(copy, place, QuestionKind.Blocks);
         StreamMessages.AskBlocks(
@@ -278,6 +304,7 @@ internal sealed class RegionCopies
         }
 
         _ = _current.Remove(copy);
+        Turns.End(copy);
         OnFailed(copy, place, status);
         Begin();
     }

@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.State;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
@@ -13,6 +14,7 @@ namespace Ublk.Replication.Primary;
 internal sealed partial class RegionCopy
 {
     private int _firstPushed;
+    private BlockSet _unread;
     private bool _isInDoubt;
 
     /// <summary>
@@ -27,7 +29,7 @@ internal sealed partial class RegionCopy
         }
 
         _owner.EndBlocks(this);
-        _blocksLeft = 0;
+        (_blocksLeft, _unfetched) = (0, default);
         _rounds = 0;
         _step = CopyStep.Mending;
         StepWhenDone();
@@ -38,17 +40,11 @@ internal sealed partial class RegionCopy
     // accepts no piece.
     private void PushAll()
     {
-        int blocks = (LengthBytes + Block - 1) / Block;
         _rounds++;
         _step = CopyStep.PushingAll;
         _position = _owner.Position();
-        _digests[Source] = new byte[blocks * Digest.SizeBytes];
-        _wanted = new ulong[MessageLimits.MaxPayloadBytes / Block / 64];
-        for (int block = 0; block < blocks; block++)
-        {
-            BlockBits.Add(_wanted, block);
-        }
-
+        _digests[Source] = new byte[Blocks * Digest.SizeBytes];
+        _wanted = Changes?.Blocks ?? BlockSet.Of(0, Blocks);
         foreach (int target in Targets)
         {
             _lacks[target] = _wanted;
@@ -77,17 +73,18 @@ internal sealed partial class RegionCopy
         }
     }
 
-    private void ReadBack()
+    // After a comparison, one long read is cheaper. Changed blocks are few, and are read run by run.
+    private void ReadBack(BlockSet unread)
     {
+        BlockSet blocks = Changes?.Blocks is null ? unread : unread.FirstRun;
         _step = CopyStep.ReadingBack;
-        _isInDoubt = false;
-        _firstPushed = BlockBits.First(_wanted);
+        (_firstPushed, _unread, _isInDoubt) = (blocks.First, unread.Without(blocks), false);
         int start = _firstPushed * Block;
-        int end = Math.Min(LengthBytes, (BlockBits.Last(_wanted) + 1) * Block);
+        int end = Math.Min(LengthBytes, blocks.End * Block);
         ReplicaMask pushed = default;
         foreach (int target in Targets)
         {
-            pushed = pushed.Set(target, BlockBits.First(_lacks[target]) >= 0);
+            pushed = pushed.Set(target, !_lacks[target].IsEmpty);
         }
 
         Ask(pushed, OffsetBytes + start, end - start);
@@ -110,11 +107,23 @@ internal sealed partial class RegionCopy
             _isInDoubt |= isTouched || !isSame;
             if (_asked == 0 && !_isInDoubt)
             {
-                _owner.Finish(this);
+                OnRunConfirmed();
                 return;
             }
         }
 
         StepWhenDone();
+    }
+
+    private void OnRunConfirmed()
+    {
+        if (_unread.IsEmpty)
+        {
+            _owner.Finish(this);
+        }
+        else
+        {
+            ReadBack(_unread);
+        }
     }
 }

@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.Replica;
 using Ublk.Replication.State;
 using Ublk.Uring;
@@ -90,8 +91,7 @@ internal sealed partial class RegionCopy
     {
         _corrupt.Clear();
         _rescued = 0;
-        int blocks = (LengthBytes + Block - 1) / Block;
-        for (int block = 0; block < blocks; block++)
+        for (int block = 0; block < Blocks; block++)
         {
             if (IsCorrupt(block, out uint checksum) &&
                 (_rounds == 1 || !Settled(block, checksum).HasAll(Everybody(block))))
@@ -150,10 +150,8 @@ internal sealed partial class RegionCopy
                     continue; // Known corrupt. A target that sent no digests may still have the block.
                 }
 
-                ulong[] wanted = new ulong[_wanted.Length];
-                BlockBits.Add(wanted, lost.Block);
                 Rescuer = rescuer;
-                _owner.AskBlocks(this, rescuer, wanted);
+                _owner.AskBlocks(this, rescuer, BlockSet.Of(lost.Block, lost.Block + 1));
                 return;
             }
 

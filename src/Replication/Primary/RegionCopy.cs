@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.State;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
@@ -20,11 +21,13 @@ internal sealed partial class RegionCopy
 
     private readonly RegionCopies _owner;
     private readonly Dictionary<int, byte[]> _digests = [];
-    private readonly ulong[][] _lacks = new ulong[ReplicaMask.Places][];
+    private readonly BlockSet[] _lacks = new BlockSet[ReplicaMask.Places];
     private readonly IReadOnlyList<Overlay> _overlays;
     private readonly ReplicaMask _failed;
     private readonly bool _mendsSource;
-    private ulong[] _wanted = [];
+    private BlockSet _wanted;
+    private BlockSet _unfetched;
+    private bool _waitsForTurn;
     private CopyStep _step;
     private Sequence _position;
     private int _asked;
@@ -75,6 +78,9 @@ internal sealed partial class RegionCopy
     /// <summary>Whether all of it is expected to differ: then it is not compared first.</summary>
     public bool IsNew { get; init; }
 
+    /// <summary>Whether a request waits for it, so that it does not yield.</summary>
+    public bool IsUrgent { get; set; }
+
     /// <summary>Blocks that differed before anything was pushed; null if it was not compared.</summary>
     public int? DifferingBlocks { get; private set; }
 
@@ -83,6 +89,11 @@ internal sealed partial class RegionCopy
 
     /// <summary>The ID of the request for blocks, which has several replies.</summary>
     public RequestId BlocksQuestion { get; set; }
+
+    /// <summary>Null unless source and target are asked for their changed blocks first.</summary>
+    public ChangeQuery? Changes { get; init; }
+
+    public int Blocks => (LengthBytes + Block - 1) / Block;
 
     /// <summary>Begins, or goes on with the next step.</summary>
     public void Continue()
@@ -96,13 +107,18 @@ internal sealed partial class RegionCopy
         {
             _owner.Finish(this);
         }
-        else if (_step == CopyStep.None && IsNew && _failed.IsEmpty && _owner.IsAtRest(this))
+        else if (Changes is { HasBegun: false })
+        {
+            Changes.Begin(this);
+        }
+        else if (_step == CopyStep.None && (IsNew || Changes?.Blocks is not null) && _failed.IsEmpty &&
+            _owner.IsAtRest(this))
         {
             PushAll();
         }
         else if (_step is CopyStep.Pushing or CopyStep.PushingAll)
         {
-            ReadBack();
+            ReadBack(_wanted);
         }
         else
         {
@@ -134,20 +150,21 @@ internal sealed partial class RegionCopy
             return;
         }
 
-        _wanted = new ulong[MessageLimits.MaxPayloadBytes / Block / 64];
+        _wanted = default;
         foreach (int target in Targets)
         {
             ReadOnlySpan<byte> known = MustWriteAnew(target) ? [] : _digests[target];
-            _lacks[target] = Difference(_digests[Source], known, _wanted);
-            if (_rounds > 1 && known.Length > 0 && LacksAny(_lacks[target], 0, _wanted.Length * 64))
+            _lacks[target] = Difference(_digests[Source], known);
+            _wanted |= _lacks[target];
+            if (_rounds > 1 && known.Length > 0 && !_lacks[target].IsEmpty)
             {
                 _owner.NoteDifference(this, target);
             }
         }
 
-        DifferingBlocks = _rounds == 1 ? CountWanted() : DifferingBlocks;
+        DifferingBlocks = _rounds == 1 ? _wanted.Count : DifferingBlocks;
         FindCorrupt();
-        bool isSame = _corrupt.Count == 0 && !Array.Exists(_wanted, word => word != 0);
+        bool isSame = _corrupt.Count == 0 && _wanted.IsEmpty;
         if (isSame)
         {
             _owner.Finish(this);
@@ -165,20 +182,33 @@ internal sealed partial class RegionCopy
         }
     }
 
-    private int CountWanted() => _wanted.Sum(System.Numerics.BitOperations.PopCount);
-
     // Runs after corrupt blocks have been rescued.
     private void Fetch()
     {
-        _blocksLeft = CountWanted();
-        if (_blocksLeft > 0)
-        {
-            _owner.AskBlocks(this, Source, _wanted);
-        }
-        else
+        _unfetched = _wanted;
+        FetchOrContinue();
+    }
+
+    private void FetchOrContinue()
+    {
+        if (_unfetched.IsEmpty)
         {
             Continue();
+            return;
         }
+
+        _waitsForTurn = true;
+        _owner.Turns.Add(this);
+    }
+
+    /// <summary>Asks the source for some of the blocks that differ, because it is this copy's turn.</summary>
+    /// <returns>Their number.</returns>
+    public int FetchNext(int maxBlocks)
+    {
+        BlockSet blocks = _unfetched.Take(maxBlocks);
+        (_unfetched, _blocksLeft, _waitsForTurn) = (_unfetched.Without(blocks), blocks.Count, false);
+        _owner.AskBlocks(this, Source, blocks);
+        return blocks.Count;
     }
 
     /// <summary>Handles requested blocks.</summary>
@@ -199,7 +229,7 @@ internal sealed partial class RegionCopy
         ReplicaMask lacking = default;
         foreach (int target in Targets)
         {
-            lacking = lacking.Set(target, LacksAny(_lacks[target], first, count));
+            lacking = lacking.Set(target, !(_lacks[target] & BlockSet.Of(first, first + count)).IsEmpty);
         }
 
         _pushes += _owner.Push(this, chunk, payload, lacking);
@@ -235,9 +265,9 @@ internal sealed partial class RegionCopy
     private bool MustWriteAnew(int place) => _rounds == 1 && _failed.Has(place);
 
     // Blocks that are corrupt on the source are handled separately.
-    private ulong[] Difference(ReadOnlySpan<byte> source, ReadOnlySpan<byte> target, ulong[] wanted)
+    private BlockSet Difference(ReadOnlySpan<byte> source, ReadOnlySpan<byte> target)
     {
-        ulong[] lacks = new ulong[wanted.Length];
+        BlockSet lacks = default;
         for (int block = 0; block * Digest.SizeBytes < source.Length; block++)
         {
             int at = block * Digest.SizeBytes;
@@ -245,34 +275,21 @@ internal sealed partial class RegionCopy
                 source.Slice(at, Digest.SizeBytes).SequenceEqual(target.Slice(at, Digest.SizeBytes));
             if (!isSame && !IsCorrupt(block, out _))
             {
-                BlockBits.Add(lacks, block);
-                BlockBits.Add(wanted, block);
+                lacks = lacks.With(block);
             }
         }
 
         return lacks;
     }
 
-    private static bool LacksAny(ulong[] lacks, int first, int count)
-    {
-        for (int block = first; block < first + count; block++)
-        {
-            if (BlockBits.Has(lacks, block))
-            {
-                return true;
-            }
-        }
-
-        return false;
-    }
-
     private void StepWhenDone()
     {
-        if (_pushes > 0 || _blocksLeft > 0 || _asked > 0 || IsRescuing)
+        if (_pushes > 0 || _blocksLeft > 0 || _asked > 0 || IsRescuing || _waitsForTurn)
         {
             return;
         }
 
+        _owner.Turns.End(this);
         if (_corrupt.Count > 0)
         {
             _corrupt.Clear();
@@ -280,7 +297,7 @@ internal sealed partial class RegionCopy
         }
         else
         {
-            Continue();
+            FetchOrContinue();
         }
     }
 
@@ -312,7 +329,7 @@ internal enum CopyStep : byte
     Comparing,
     /// <summary>Targets get what they lack.</summary>
     Pushing,
-    /// <summary>Targets get all of a region that is new to them.</summary>
+    /// <summary>Targets get all of a region that is new to them, or all its changed blocks.</summary>
     PushingAll,
     /// <summary>What was pushed is read at the targets.</summary>
     ReadingBack,

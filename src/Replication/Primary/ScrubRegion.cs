@@ -1,4 +1,5 @@
 using System.IO.Hashing;
+using Ublk.Replication.Changes;
 using Ublk.Replication.Replica;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
@@ -21,7 +22,6 @@ internal sealed class ScrubRegion(ScrubWorld world)
 {
     private const int Block = MessageLimits.CopyBlockBytes;
     private const int Blocks = StoreFormat.RegionBytes / Block;
-    private const int Words = Blocks / 64;
     private const int MaxAttempts = 16;
     private const int Free = -1;
 
@@ -33,11 +33,11 @@ internal sealed class ScrubRegion(ScrubWorld world)
     private readonly byte[]?[] _digests = new byte[]?[ReplicaMask.Places];
     private readonly uint[] _asked = new uint[ReplicaMask.Places];
     private readonly ReplicaMask[] _wrong = new ReplicaMask[Blocks];
-    private readonly ulong[] _differed = new ulong[Words];
-    private readonly ulong[] _differs = new ulong[Words];
-    private readonly ulong[] _hopeless = new ulong[Words];
-    private readonly ulong[] _touched = new ulong[Words];
-    private readonly ulong[] _wanted = new ulong[Words];
+    private BlockSet _differed;
+    private BlockSet _differs;
+    private BlockSet _hopeless;
+    private BlockSet _touched;
+    private BlockSet _wanted;
     private int _region = Free;
     private long _offset;
     private int _length;
@@ -66,8 +66,8 @@ internal sealed class ScrubRegion(ScrubWorld world)
         _attempts = 0;
         _wasCompared = false;
         Array.Clear(_wrong);
-        Array.Clear(_differed);
-        Array.Clear(_differs);
+        _differed = default;
+        _differs = default;
         Compare();
     }
 
@@ -87,7 +87,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
         long end = Math.Min(_length, offsetBytes + lengthBytes - _offset);
         for (long at = start - start % Block; at < end; at += Block)
         {
-            BlockBits.Add(_touched, (int)(at / Block));
+            _touched = _touched.With((int)(at / Block));
         }
     }
 
@@ -172,7 +172,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
         long repaired = 0, left = 0;
         for (int block = 0; block < Blocks;)
         {
-            if (!BlockBits.Has(_differed, block))
+            if (!_differed.Has(block))
             {
                 block++;
                 continue;
@@ -180,7 +180,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
 
             int first = block;
             ScrubOutcome outcome = OutcomeOf(first);
-            while (block < Blocks && BlockBits.Has(_differed, block) && OutcomeOf(block) == outcome &&
+            while (block < Blocks && _differed.Has(block) && OutcomeOf(block) == outcome &&
                 _wrong[block] == _wrong[first])
             {
                 block++;
@@ -208,12 +208,12 @@ internal sealed class ScrubRegion(ScrubWorld world)
 
     private ScrubOutcome OutcomeOf(int block)
     {
-        if (!BlockBits.Has(_differs, block))
+        if (!_differs.Has(block))
         {
             return ScrubOutcome.Repaired;
         }
 
-        return BlockBits.Has(_hopeless, block) ? ScrubOutcome.NoMajority : ScrubOutcome.NotRepaired;
+        return _hopeless.Has(block) ? ScrubOutcome.NoMajority : ScrubOutcome.NotRepaired;
     }
 
     private void Compare()
@@ -228,7 +228,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
             return;
         }
 
-        Array.Clear(_touched);
+        _touched = default;
         _awaited = _compared;
         _unreadable = default;
         foreach (int place in _compared)
@@ -251,9 +251,9 @@ internal sealed class ScrubRegion(ScrubWorld world)
     {
         _wasCompared = true;
         _blocksLeft = 0;
-        Array.Clear(_differs);
-        Array.Clear(_hopeless);
-        Array.Clear(_wanted);
+        _differs = default;
+        _hopeless = default;
+        _wanted = default;
         bool isAnyHopeful = false;
         for (int block = 0; block < BlockCount; block++)
         {
@@ -263,11 +263,11 @@ internal sealed class ScrubRegion(ScrubWorld world)
             }
 
             ReplicaMask right = MostOf(block);
-            BlockBits.Add(_differs, block);
-            BlockBits.Add(_differed, block);
+            _differs = _differs.With(block);
+            _differed = _differed.With(block);
             if (right.IsEmpty)
             {
-                BlockBits.Add(_hopeless, block);
+                _hopeless = _hopeless.With(block);
                 continue;
             }
 
@@ -276,12 +276,12 @@ internal sealed class ScrubRegion(ScrubWorld world)
             _source = _source == Free ? Choose(right) : _source;
             if (right.Has(_source))
             {
-                BlockBits.Add(_wanted, block);
+                _wanted = _wanted.With(block);
                 _blocksLeft++;
             }
         }
 
-        bool isAnyHopeless = Array.Exists(_hopeless, word => word != 0);
+        bool isAnyHopeless = !_hopeless.IsEmpty;
         if (isAnyHopeful && _attempts < MaxAttempts)
         {
             Fetch();
@@ -388,7 +388,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
             int start = (block - first) * Block;
             int length = Math.Min(Block, _length - block * Block);
             XxHash128.Hash(bytes.IsEmpty ? s_zeros.AsSpan(0, length) : bytes.Slice(start, length), digest);
-            bool isTouched = BlockBits.Has(_touched, block);
+            bool isTouched = _touched.Has(block);
             bool isSame = digest.SequenceEqual(DigestOf(_source, block));
             if (isTouched || !isSame)
             {

@@ -1,4 +1,4 @@
-using System.Runtime.InteropServices;
+using Ublk.Replication.Changes;
 using Ublk.Replication.State;
 using Ublk.Wire.Blocks;
 using Ublk.Wire.Ids;
@@ -25,10 +25,12 @@ internal static class StreamMessages
     };
 
     /// <summary>Asks a replica for blocks of a region.</summary>
-    /// <param name="wanted">Which blocks (<see cref="BlockBits"/>).</param>
-    public static void AskBlocks(
-        IPrimaryEffects effects, int place, in CopyRequest request, ulong[] wanted) => effects.SendBytes(
-        place, request, MemoryMarshal.AsBytes<ulong>(wanted)[..request.PayloadBytes]);
+    public static void AskBlocks(IPrimaryEffects effects, int place, in CopyRequest request, BlockSet wanted)
+    {
+        Span<byte> bitmap = stackalloc byte[BlockSet.Blocks / 8];
+        wanted.Write(bitmap);
+        effects.SendBytes(place, request, bitmap[..request.PayloadBytes]);
+    }
 
     private static Mutation MutationOf(BlockOperation operation) => operation switch
     {

@@ -49,6 +49,8 @@ public sealed partial class VolumePrimary
         }
 
         _scrub.Step(_now);
+        _admissions.Copies.Turns.Step(isHostWaiting: _volume is not { Replicas.CanServe: true });
+        _alarm.SetForCopies(_admissions.Copies.Turns.NextAt);
         PrimaryStage stage = CurrentStage();
         if (stage != Stage)
         {

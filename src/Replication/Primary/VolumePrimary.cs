@@ -25,6 +25,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
     private readonly Scrub _scrub;
     private readonly Regrouping _regrouping;
     private readonly bool[] _isOpen = new bool[ReplicaMask.Places];
+    private readonly WriterAlarm _alarm;
     private VolumeMachine? _volume;
     private long _now;
 
@@ -33,6 +34,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
     {
         _options = options;
         _effects = effects;
+        _alarm = new WriterAlarm(effects);
         _membership = new Membership(options, effects);
         var ids = new RequestIds();
         _promotion = new Promotion(options, ids, effects, _membership);
@@ -149,6 +151,12 @@ public sealed partial class VolumePrimary : IVolumeEffects
             case MessageKind.CopyChunk: OnCopyChunk(place, head.Read<CopyChunk>(), payload); break;
             case MessageKind.Copied: OnCopied(place, head.Read<Copied>()); break;
             case MessageKind.Holes: OnHoles(place, head.Read<Holes>()); break;
+            case MessageKind.ChangedBlocks:
+                Answers.Copies.OnChanges(place, head.Read<ChangedBlocks>());
+                break;
+            case MessageKind.Congested:
+                _admissions.Copies.Turns.OnCongested(head.Read<Congested>().PauseNs);
+                break;
             case MessageKind.ReadReply: OnReadReply(place, head.Read<ReadReply>(), payload); break;
             case MessageKind.Configured: OnConfigured(place, head.Read<Configured>()); break;
             case MessageKind.Close: break; // The driver ends the session.
@@ -269,7 +277,11 @@ public sealed partial class VolumePrimary : IVolumeEffects
     public void OnAlarm(long now)
     {
         SetClock(now);
-        _volume?.OnAlarm(now);
+        if (_alarm.OnRung(now))
+        {
+            _volume?.OnAlarm(now);
+        }
+
         Step();
     }
 
@@ -296,7 +308,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
     void IVolumeEffects.SendSync(int replica, ulong through) =>
         _effects.Send(replica, new Sync(_options.Epoch, new Sequence(through)));
 
-    void IVolumeEffects.SetAlarm(long at) => _effects.SetAlarm(at);
+    void IVolumeEffects.SetAlarm(long at) => _alarm.SetForVolume(at);
 
     void IVolumeEffects.Cork(ReplicaMask replicas) => _effects.Cork(replicas);
 

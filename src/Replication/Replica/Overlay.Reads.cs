@@ -10,8 +10,8 @@ namespace Ublk.Replication.Replica;
 internal sealed partial class Overlay
 {
     /// <summary>Reads the volume as it was at the cut.</summary>
-    /// <param name="offsetBytes">Start of a grain.</param>
-    /// <param name="buffer">Whole grains, up to 1 MiB. Only the last may reach beyond the volume.</param>
+    /// <param name="offsetBytes">Start of a block of 4 KiB.</param>
+    /// <param name="buffer">Whole blocks, up to 1 MiB. Only the last may reach beyond the volume.</param>
     /// <param name="ended">Gets false if the cut is dropped; may be called at once.</param>
     public void Read(long offsetBytes, IoBuffer buffer, Action<bool> ended)
     {
@@ -37,18 +37,20 @@ internal sealed partial class Overlay
     private void ReadSaved(long offsetBytes, IoBuffer buffer, Action<bool> ended)
     {
         int parts = 1; // Held until all parts are issued.
-        for (int at = 0; at < buffer.LengthBytes && IsOpen; at += Grain)
+        for (int at = 0, length; at < buffer.LengthBytes && IsOpen; at += length)
         {
-            int grain = (int)((offsetBytes + at) / Grain);
+            (int grain, int skipped) = ((int)((offsetBytes + at) / Grain), (int)((offsetBytes + at) % Grain));
+            length = Math.Min(Grain - skipped, buffer.LengthBytes - at);
             if (_places.TryGetValue(grain, out int place))
             {
                 parts++;
                 _cut.Effects.ReadSide(
-                    (long)place * Grain, buffer.Slice(at, Grain), Track("read the side file", 0, OnPart));
+                    (long)place * Grain + skipped, buffer.Slice(at, length),
+                    Track("read the side file", 0, OnPart));
             }
             else if (_saved.Contains(grain) || WasNeverWritten(grain))
             {
-                buffer.Span.Slice(at, Grain).Clear();
+                buffer.Span.Slice(at, length).Clear();
             }
         }
 

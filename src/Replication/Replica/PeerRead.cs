@@ -1,4 +1,4 @@
-using Ublk.Replication.State;
+using Ublk.Replication.Changes;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
@@ -18,7 +18,7 @@ internal struct PeerRead
     public bool IsRepair;
     public ulong Position;
     public ulong Needed;
-    public ulong[]? Wanted;
+    public BlockSet Wanted;
     public long RangeStart;
     public long RangeEnd;
     public IoBuffer Buffer;
@@ -26,30 +26,14 @@ internal struct PeerRead
     public int Read;
     public int Hashed;
 
-    /// <summary>The end of the current run of blocks, relative to the requested range.</summary>
-    public readonly long RunEnd => Offset + Length - RangeStart;
-
     /// <summary>Moves to the next run of requested blocks.</summary>
-    /// <param name="from">The offset in the range to search from.</param>
     /// <returns>Whether there are any.</returns>
-    public bool TryNextRun(long from)
+    public bool TryNextRun()
     {
-        const int Block = MessageLimits.CopyBlockBytes;
-        int blocks = (int)((RangeEnd - RangeStart + Block - 1) / Block);
-        int first = (int)((from + Block - 1) / Block);
-        while (first < blocks && !BlockBits.Has(Wanted!, first))
-        {
-            first++;
-        }
-
-        int end = first;
-        while (end < blocks && BlockBits.Has(Wanted!, end))
-        {
-            end++;
-        }
-
-        Offset = RangeStart + (long)first * Block;
-        Length = (int)(Math.Min(RangeEnd, RangeStart + (long)end * Block) - Offset);
-        return end > first;
+        BlockSet run = Wanted.FirstRun;
+        Wanted = Wanted.Without(run);
+        Offset = RangeStart + (long)run.First * BlockSet.BlockBytes;
+        Length = (int)(Math.Min(RangeEnd, RangeStart + (long)run.End * BlockSet.BlockBytes) - Offset);
+        return !run.IsEmpty;
     }
 }

@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -25,6 +26,9 @@ internal sealed class ReplicaContext
     /// <summary>The live page; replaced when the volume grows.</summary>
     public required LivePage<MappedLiveMemory> Live { get; set; }
 
+    /// <summary>Which blocks the changes behind the live page's versions have touched.</summary>
+    public ChangeRecord Changes { get; set; } = new();
+
     /// <summary>The clock, in nanoseconds that also pass while the host sleeps.</summary>
     public long Now { get; set; }
 
@@ -49,6 +53,18 @@ internal sealed class ReplicaContext
     public static ulong ValueOf(ulong name) => name & (1ul << KindShift) - 1;
 
     public static int RegionOf(long offsetBytes) => (int)(offsetBytes / StoreFormat.RegionBytes);
+
+    /// <summary>Gives a region a version that no operation of the stream has brought.</summary>
+    /// <param name="changed">The blocks that may have changed up to that version; null for all.</param>
+    public void SetVersion(int region, ulong version, BlockSet? changed = null)
+    {
+        foreach ((int first, int end) in (changed ?? BlockSet.All).Runs())
+        {
+            Changes.Add(region, first, end, version, Live);
+        }
+
+        Live.SetVersion(region, version);
+    }
 
     /// <summary>Whether a range is inside the volume and block-aligned.</summary>
     public bool IsLegal(long offsetBytes, long lengthBytes) =>

@@ -142,7 +142,7 @@ internal sealed class ReplicaCopies
     // The version is unknown until the epoch's start sets it. If that never comes, part of the region may
     // hold another replica's data.
     private void DoubtVersion(long offsetBytes) =>
-        _context.Live.SetVersion(ReplicaContext.RegionOf(offsetBytes), RegionVersions.Unknown);
+        _context.SetVersion(ReplicaContext.RegionOf(offsetBytes), RegionVersions.Unknown);
 
     private Copy Remove(int slot)
     {

@@ -127,7 +127,7 @@ internal sealed class ReplicaCuts(
             context.Options.Volume, state.SizeBytes, context.Options.BlockBytes, sequence,
             state.History.Points.ToArray(), versions)
         {
-            Tags = state.History.Tags.ToArray(),
+            Tags = state.History.Tags.ToArray(), Blocks = context.Changes.Share(),
         };
     }
 }

@@ -136,7 +136,7 @@ internal sealed class ReplicaHoles(
         {
             for (int region = (int)first; region < first + count; region++)
             {
-                context.Live.SetVersion(region, version.Value);
+                context.SetVersion(region, version.Value);
             }
 
             context.Image.TrustChecksums((int)first, (int)count);

@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.Store;
 
 namespace Ublk.Replication.Replica;
@@ -26,6 +27,20 @@ public sealed partial class ReplicaMachine
     public bool IsClosed => _closeStage == CloseStage.Closed ||
         _closeStage != CloseStage.Open && (_isDead || _context.IsFailed);
 
+    /// <summary>What the next opening should get back; null unless it has closed exactly.</summary>
+    internal SavedChanges? ChangesToSave
+    {
+        get
+        {
+            bool isExact = _closeStage == CloseStage.Closed && !_isDead && !_context.IsFailed &&
+                (State.Intents.Count == 0 || State.Boot.IsClosed);
+            return isExact && State.Intents.Count + _context.Changes.TableCount > 0
+                ? new(
+                    _context.Changes, _context.Log.LastRecord, _context.Log.LastCrc, _context.Live.Clearable)
+                : null;
+        }
+    }
+
     /// <summary>
     /// Begins to close. The caller has ended all sessions, and delivers no further message. It goes on
     /// delivering completions until <see cref="IsClosed"/>; ticks are not needed.
@@ -37,6 +52,17 @@ public sealed partial class ReplicaMachine
         _sessions.ForEach(peer => Forget(peer.Session));
         _image.DropAll("the replica was closed");
         Settle();
+    }
+
+    // Every opening, by any release, adds a record to the ring before the image changes.
+    private void RestoreChanges(OpenedReplica opened)
+    {
+        if (opened is { Changes: { } saved, IsCopy: false } &&
+            (saved.Position, saved.Checksum) == (opened.Position.LastRecord, opened.Position.LastCrc))
+        {
+            _context.Changes = saved.Record;
+            _context.Live.Clearable = Math.Max(_context.Live.Clearable, saved.Clearable);
+        }
     }
 
     private void StepClose()

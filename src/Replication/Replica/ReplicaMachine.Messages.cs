@@ -200,6 +200,7 @@ public sealed partial class ReplicaMachine
         bool isRepair = position != 0 && State.Missing.Contains(region);
         if (isRepair)
         {
+            _changes.OnCopy(region);
             _resync.Track(region, position);
         }
 
@@ -230,6 +231,13 @@ public sealed partial class ReplicaMachine
                 return OnDone(session, head.Read<RegionDone>());
             case MessageKind.HolesRequest:
                 return _holes.Accept(session, head.Read<HolesRequest>());
+            case MessageKind.ChangesRequest:
+                _effects.Send(
+                    session, _changes.Answer(head.Read<ChangesRequest>(), IsStarted ? _writes.Next - 1 : 0));
+                return null;
+            case MessageKind.ChangedBlocks:
+                _resync.OnChanged(head.Read<ChangedBlocks>());
+                return null;
             case MessageKind.ClaimEntries:
                 return _start.Stage == StartStage.None && _start.TryAdd(head.Read<ClaimEntries>())
                     ? null : "the list of missing regions is invalid or unexpected";

@@ -28,6 +28,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     private readonly ReplicaCopies _copies;
     private readonly ReplicaResync _resync;
     private readonly ReplicaHoles _holes;
+    private readonly ReplicaChanges _changes;
     private readonly ReplicaSessions _sessions = new();
     private readonly RangeOrder _order;
     private bool _isReady;
@@ -62,6 +63,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
         _context.Image = _image = new OverlayAccess(_context, image) { OnEnded = OnEnded };
         bool isTrusted = opened.Trust == LivePageTrust.Trusted;
         RestoreLive(opened, live, boot, isTrusted);
+        RestoreChanges(opened);
         _progress = new ReplicaProgress(_context, opened.Applied.Sequence);
         foreach (LiveOperation operation in opened.OutOfOrder)
         {
@@ -89,7 +91,8 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
         {
             IsMemoryIntact = (isTrusted || State.Boot.IsClosed) && !isCopy,
         };
-        _start = new ReplicaStart(_context, _progress);
+        _changes = new ReplicaChanges(_context);
+        _start = new ReplicaStart(_context, _progress, _changes);
         _reads = new ReplicaReads(_context, _progress, order, firstRead);
         _copies = new ReplicaCopies(_context, _intents);
         _holes = new ReplicaHoles(_context, _flushes, _resync, IsInStream);

@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.State;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -78,8 +79,7 @@ internal sealed class ReplicaReads
     /// <param name="isRepair">Whether to read the range even if it is missing here.</param>
     public void Add(int session, in CopyRequest request, in IoBuffer wanted, bool isRepair)
     {
-        var bits = new ulong[4];
-        wanted.Span.CopyTo(System.Runtime.InteropServices.MemoryMarshal.AsBytes(bits.AsSpan()));
+        BlockSet bits = BlockSet.Read(wanted.Span) & BlockSet.Of(0, request.Blocks);
         var read = new PeerRead
         {
             Session = session, Kind = MessageKind.CopyChunk, Epoch = request.Epoch, Id = request.Id,
@@ -87,7 +87,7 @@ internal sealed class ReplicaReads
             RangeEnd = request.OffsetBytes + request.LengthBytes, RangeStart = request.OffsetBytes,
             IsRepair = isRepair,
         };
-        if (read.TryNextRun(0))
+        if (read.TryNextRun())
         {
             Add(read);
         }
@@ -170,7 +170,7 @@ internal sealed class ReplicaReads
     // For a block request, starts all runs at once, as far as slots and memory allow.
     private void Add(PeerRead read)
     {
-        while (TryBegin(read) && read.Wanted is not null && read.TryNextRun(read.RunEnd))
+        while (TryBegin(read) && read.TryNextRun())
         {
         }
     }

@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -29,6 +30,7 @@ internal sealed class ReplicaResync
     private readonly HashSet<int> _broken = [];
     private readonly Piece[] _pieces = new Piece[MaxPieces];
     private readonly int _firstSlot;
+    private (long Region, BlockSet Blocks)? _changed;
 
     /// <summary>Starts with no copy in flight.</summary>
     /// <param name="intents">Makes intents durable before writes.</param>
@@ -139,6 +141,10 @@ internal sealed class ReplicaResync
         return result >= 0;
     }
 
+    /// <summary>The writer tells which blocks have changed in the region that is done next.</summary>
+    public void OnChanged(in ChangedBlocks changed) =>
+        _changed = (changed.Region, new BlockSet(changed.Lower, changed.Upper));
+
     /// <summary>All of a region was pushed.</summary>
     /// <param name="session">The session, which gets a reply when the region is whole.</param>
     public void OnDone(int session, in RegionDone done)
@@ -150,7 +156,9 @@ internal sealed class ReplicaResync
             return; // The session ends as soon as the failure is reported to the writer.
         }
 
-        _leaving.Add(new LeavingRegion(session, done, _flushes.Begun + 1));
+        BlockSet? changed = _changed?.Region == region ? _changed.Value.Blocks : null;
+        _changed = null;
+        _leaving.Add(new LeavingRegion(session, done, _flushes.Begun + 1, changed));
         _flushes.WantAnyway();
     }
 
@@ -176,7 +184,7 @@ internal sealed class ReplicaResync
                 continue;
             }
 
-            if (TryRecord(leaving.Done))
+            if (TryRecord(leaving.Done, leaving.Changed))
             {
                 _leaving[i] = leaving with { IsRecorded = true };
             }
@@ -201,6 +209,7 @@ internal sealed class ReplicaResync
     {
         _tracked.Clear();
         _broken.Clear();
+        _changed = null;
         _ = _leaving.RemoveAll(leaving => !leaving.IsRecorded);
     }
 
@@ -239,7 +248,7 @@ internal sealed class ReplicaResync
     }
 
     // What was copied may hold operations that are not durable on W: it needs intents like any of them.
-    private bool TryRecord(in RegionDone done)
+    private bool TryRecord(in RegionDone done, BlockSet? changed)
     {
         // The mark precedes the batch in the ring, so there is no need to wait for it.
         int region = (int)done.Region;
@@ -252,7 +261,7 @@ internal sealed class ReplicaResync
         }
 
         ulong version = VersionAfterCopy(region, done.Issued.Value);
-        _context.Live.SetVersion(region, version);
+        _context.SetVersion(region, version, changed);
         _context.Log.AddToBatch(new RegionVersionRunEntry((uint)region, 1, version));
         _context.Log.AddToBatch(new MissingRemoveEntry((uint)region, 1));
         _context.Log.EndBatch(ReplicaContext.Name(ReplicaIo.Whole, (ulong)region));
@@ -351,7 +360,7 @@ internal sealed class ReplicaResync
         public bool[] Touched { get; } = new bool[SectorsPerRegion];
     }
 
-    private readonly record struct LeavingRegion(int Session, RegionDone Done, ulong Flush)
+    private readonly record struct LeavingRegion(int Session, RegionDone Done, ulong Flush, BlockSet? Changed)
     {
         public bool IsRecorded { get; init; }
     }

@@ -12,14 +12,16 @@ internal sealed class ReplicaStart
 {
     private readonly ReplicaContext _context;
     private readonly ReplicaProgress _progress;
+    private readonly ReplicaChanges _changes;
     private readonly List<MissingRun> _missing = [];
     private readonly List<VersionRun> _stamps = [];
     private EpochStart _start;
     private ulong _committed;
 
     /// <summary>Starts with nothing in flight.</summary>
-    public ReplicaStart(ReplicaContext context, ReplicaProgress progress)
+    public ReplicaStart(ReplicaContext context, ReplicaProgress progress, ReplicaChanges changes)
     {
+        _changes = changes;
         _context = context;
         _progress = progress;
     }
@@ -131,6 +133,7 @@ internal sealed class ReplicaStart
             return;
         }
 
+        _changes.OnStart(_start, missing);
         ulong epoch = _start.Epoch.Value, position = Position;
         ulong durable = IsReconciled ? position : Math.Min(old.Sequence, _start.Common.Value);
         _context.Log.AddToBatch(new EpochStartEntry(epoch, _start.First.Value, durable));
@@ -241,7 +244,7 @@ internal sealed class ReplicaStart
         {
             for (long region = run.FirstRegion; region < run.FirstRegion + run.Count; region++)
             {
-                _context.Live.SetVersion((int)region, run.Version.Value);
+                _context.SetVersion((int)region, run.Version.Value);
             }
 
             _context.Log.AddToBatch(new RegionVersionRunEntry(

@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -308,6 +309,11 @@ internal sealed partial class ReplicaWrites
         int last = ReplicaContext.RegionOf(operation.OffsetBytes + operation.LengthBytes - 1);
         for (int region = ReplicaContext.RegionOf(operation.OffsetBytes); region <= last; region++)
         {
+            long start = operation.OffsetBytes - (long)region * StoreFormat.RegionBytes;
+            int end = (int)Math.Min(StoreFormat.RegionBytes, start + operation.LengthBytes);
+            _context.Changes.Add(
+                region, (int)Math.Max(0, start) / BlockSet.BlockBytes,
+                StoreFormat.Covering(end, BlockSet.BlockBytes), operation.Sequence, _context.Live);
             ulong version = _context.Live.Version(region);
             if (version < operation.Sequence || version == RegionVersions.Unknown)
             {

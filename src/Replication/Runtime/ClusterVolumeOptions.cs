@@ -113,4 +113,10 @@ public sealed record VolumePlaceStatus(
 
     /// <summary>The recent resync rate; null if unknown.</summary>
     public long? CopiedBytesPerSecond { get; init; }
+
+    /// <summary>
+    /// What its link carried when it left the stream because that link was full; null unless that has
+    /// happened in the last minute.
+    /// </summary>
+    public long? SlowLinkBytesPerSecond { get; init; }
 }

@@ -44,6 +44,7 @@ public sealed partial class ClusterVolumeTarget
                 MissingRegions = MissingAt(place),
                 SkippedRegions = SkippedAt(place),
                 CopiedBytesPerSecond = _rates[place].BytesPerSecond,
+                SlowLinkBytesPerSecond = peer?.SlowBytesPerSecond,
             });
         }
 

@@ -183,6 +183,7 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
             SizeBytes = _wantedBytes,
             BlockBytes = _options.BlockBytes,
             LeaseMs = _options.LeaseMs,
+            Network = _options.Contention.Network,
             Serving = Serving with
             {
                 ChecksLocalReads = _options.HasChecksums,

@@ -91,8 +91,9 @@ internal sealed class CutDriver : ICutEffects, IDisposable
 
         TaskCompletionSource<bool> read = Wait();
         IoBuffer buffer = _buffers.Pop();
-        int skipped = (int)(offsetBytes % Grain);
-        int length = (skipped + into.Length + Grain - 1) / Grain * Grain;
+        const int Block = BlockChecksum.BlockBytes;
+        int skipped = (int)(offsetBytes % Block);
+        int length = (skipped + into.Length + Block - 1) / Block * Block;
         _replica.OnCutEvent(() => Overlay.Read(offsetBytes - skipped, buffer.Slice(0, length), isRead =>
         {
             if (isRead)

@@ -27,14 +27,18 @@ internal static class HoleSearch
         return files.Watch.LookAtPaths() is null ? holes : RegionRuns.None;
     }
 
-    /// <summary>The grains of an image's holes that have the stored checksums of data.</summary>
-    /// <param name="holes">Ascending; each begins with a grain.</param>
+    /// <summary>The parts of an image's holes whose grains have the stored checksums of data.</summary>
+    /// <param name="holes">Ascending.</param>
     public static List<ByteRange> LostIn(FileHandle checksums, List<ByteRange> holes)
     {
         const int Grain = StoreFormat.GrainBytes, PerGrain = SumBytesPerRegion / StoreFormat.GrainsPerRegion;
         long start = ChecksumFile.OffsetOf(0);
-        List<ByteRange> lost = [], stored = DataRanges.Stored(checksums, holes.Select(hole => new ByteRange(
-            start + hole.OffsetBytes / Grain * PerGrain, (hole.LengthBytes + Grain - 1) / Grain * PerGrain)));
+        IEnumerable<ByteRange> places =
+            from hole in holes
+            let first = hole.OffsetBytes / Grain
+            let end = (hole.EndBytes + Grain - 1) / Grain
+            select new ByteRange(start + first * PerGrain, (end - first) * PerGrain);
+        List<ByteRange> lost = [], stored = DataRanges.Stored(checksums, DataRanges.Union(places, []));
         byte[] sums = new byte[SumBytesAtOnce];
         foreach ((long offset, long length) in DataRanges.Pieces(stored, sums.Length))
         {

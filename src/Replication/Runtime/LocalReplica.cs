@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.Meters;
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Replica;
@@ -321,12 +322,14 @@ internal sealed class LocalReplica : IReplicaHome
     void IReplicaHome.OnReplicaQuiet(ReplicaDriver driver)
     {
         _closeTimer.Cancel();
+        (string image, SavedChanges? changes) = (driver.Files.Path, driver.Machine.ChangesToSave);
         Action close = driver.Files.KeepOpen();
         driver.Dispose();
         Driver = null;
         IsBusy = true;
         Background.Start($"closing of {Image}", OpeningQueue.RunAsync(Image, () =>
         {
+            changes?.Save(image);
             close();
             _ = _loop.Post(() =>
             {

@@ -1,5 +1,6 @@
 using System.Net;
 using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
 using Ublk.Uring;
 using Ublk.Wire;
 using Ublk.Wire.Ids;
@@ -18,6 +19,9 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     // Breaks deadlocks: waiting for memory means waiting for other replicas, which may wait for this one.
     private const long MemoryLimitNs = 5_000_000_000;
 
+    // A replica that leaves the stream again and again is in sync for moments in between.
+    private const long RemembersSlowNs = 60_000_000_000;
+
     private readonly Loop _loop;
     private readonly EventDispatcher _turn;
     private readonly VolumeMemory _memory;
@@ -27,6 +31,9 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     private int _place;
     private Session? _running;
     private TaskCompletionSource? _opened;
+    private LinkSampler? _watch;
+    private (long BytesPerSecond, long At)? _slow;
+    private bool _hasSentPayload;
     private bool _isThere;
     private bool _hasEnded;
     private bool _isReceiving;
@@ -61,6 +68,10 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     /// <summary>The state of the connection. Any thread.</summary>
     public PeerSnapshot Snapshot => _connector.Snapshot;
 
+    /// <inheritdoc cref="VolumePlaceStatus.SlowLinkBytesPerSecond"/>
+    public long? SlowBytesPerSecond =>
+        _loop.NowNs - _slow?.At < RemembersSlowNs ? _slow?.BytesPerSecond : null;
+
     /// <summary>Begins to connect.</summary>
     public void Start(int place, WriterDriver writer)
     {
@@ -73,6 +84,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     public void OnTick()
     {
         _running?.OnTick(_loop.NowNs);
+        _hasSentPayload = _hasSentPayload && IsOpen && _watch?.Step(_loop.NowNs) == true;
         if (_waitsSince < _loop.NowNs - MemoryLimitNs)
         {
             _waitsSince = long.MaxValue;
@@ -117,6 +129,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     public void Send<T>(in T message, in IoBuffer payload) where T : struct, IMessage<T>, allows ref struct
     {
         _running!.Send(message, payload);
+        _hasSentPayload = true;
         _running.IsCorked &= typeof(T) == typeof(Write);
         FlushLater();
     }
@@ -136,6 +149,11 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     {
         if (IsOpen)
         {
+            if (reason == CloseReason.Overloaded && _watch?.LimitAt(_loop.NowNs) is { } limit)
+            {
+                _slow = (limit, _loop.NowNs);
+            }
+
             LoseSession(reason, text);
         }
     }
@@ -244,6 +262,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
         ConnectionContext connection, TaskCompletionSource opened, TaskCompletionSource<SessionEnd> ended)
     {
         _opened = opened;
+        _watch = connection.Features.Get<IConnectionSocketFeature>() is { } tcp ? new(tcp.Socket) : null;
         SessionOptions options = _peer.Session with { Peer = _peer.NodeNow?.Invoke() ?? _peer.Session.Peer };
         _running = new Session(connection, options, this, this);
         _run = Background.WatchAsync("session with a replica", RunAsync(_running, opened, ended));

@@ -19,6 +19,9 @@ public sealed partial class ReplicaCut
     /// <summary>The space that a full copy may take. A larger one fails before its first write.</summary>
     public long SpaceBytes { get; set; } = long.MaxValue;
 
+    /// <summary>Whether it was saved into the predecessor's <see cref="SpareImage"/>.</summary>
+    public bool HasUsedSpare { get; private set; }
+
     /// <summary>
     /// Saves the cut, for <see cref="SavedImage"/>. The files are synced, or deleted on failure.
     /// </summary>
@@ -32,13 +35,17 @@ public sealed partial class ReplicaCut
         CancellationToken cancellationToken)
     {
         List<ByteRange>? changed = Predecessor is null ? null : _table.ChangedSince(Predecessor.Mark);
+        HasUsedSpare = changed is not null && Predecessor!.SizeBytes == SizeBytes &&
+            SpareImage.TryTake(Predecessor.ImagePath, imagePath);
         return SnapshotWriter.CreateAsync(
-            imagePath, versionsPath, _table, changed is not null ? Predecessor : null, hasRoom,
-            WriteAsync);
+            imagePath, versionsPath, _table, changed is not null ? Predecessor : null, hasRoom, WriteAsync,
+            hasImage: HasUsedSpare);
 
         async Task<SaveMethod> WriteAsync(SnapshotWriter writer, bool hasSums)
         {
-            List<ByteRange>? refused = await CloneAsync(writer, cancellationToken).ConfigureAwait(false);
+            List<ByteRange>? refused = HasUsedSpare
+                ? await CloneChangesAsync(writer, changed!, cancellationToken).ConfigureAwait(false)
+                : await CloneAsync(writer, cancellationToken).ConfigureAwait(false);
             bool isCloned = refused is not null;
 
             // Where nothing has changed, the predecessor's checksums tell of lost data.
@@ -47,10 +54,12 @@ public sealed partial class ReplicaCut
             if (refused is not null)
             {
                 long cloned = SnapshotWriter.ClonedOf(SizeBytes);
+                List<ByteRange> newer = await OnLoopAsync(_driver.Overlay.Changed).ConfigureAwait(false);
                 List<ByteRange> rest = DataRanges.Union(
-                    await OnLoopAsync(_driver.Overlay.Changed).ConfigureAwait(false),
+                    HasUsedSpare ? DataRanges.Common(newer, changed!) : newer,
                     cloned < SizeBytes ? [new ByteRange(cloned, SizeBytes - cloned)] : []);
                 rest = DataRanges.Union(rest, DataRanges.Common(data, refused));
+                writer.Clear(HasUsedSpare ? DataRanges.Without(refused, data) : []);
                 await this.ReadEachAsync(rest, writer.Put, pace, cancellationToken).ConfigureAwait(false);
             }
             else
@@ -59,8 +68,9 @@ public sealed partial class ReplicaCut
                 await this.RequireSpaceAsync(data, SpaceBytes, pace, cancellationToken).ConfigureAwait(false);
             }
 
-            // Versions tell only regions. Until the sync, a block that was put back still seems shared.
-            if (isCloned && hasSums)
+            // After a crash, only regions are known. Until the sync, a block that was put back still seems
+            // shared.
+            if (isCloned && hasSums && !HasUsedSpare)
             {
                 writer.Sync();
                 changed = [.. DataRanges.Without(changed!, Predecessor!.GrainsSharedWith(imagePath))];
@@ -73,6 +83,29 @@ public sealed partial class ReplicaCut
                 .ConfigureAwait(false);
             return isCloned ? SaveMethod.Reflink : SaveMethod.Copy;
         }
+    }
+
+    // Returns the steps that the filesystem has refused.
+    private async Task<List<ByteRange>> CloneChangesAsync(
+        SnapshotWriter writer, List<ByteRange> changed, CancellationToken cancellationToken)
+    {
+        const int StepsAtOnce = 64;
+        List<ByteRange> refused = [];
+        foreach (ByteRange[] steps in SnapshotWriter.StepsOf(changed, SizeBytes).Chunk(StepsAtOnce))
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            refused.AddRange(await UseImageAsync(image =>
+            {
+                _driver.Replica.Image.MarkShared();
+                return Array.FindAll(steps, step => !writer.TryClone(image, step));
+            }).ConfigureAwait(false));
+            if (Problem is not null)
+            {
+                throw Dropped();
+            }
+        }
+
+        return refused;
     }
 
     // Returns the steps that the filesystem has refused; null if it refuses the first, or there is none.

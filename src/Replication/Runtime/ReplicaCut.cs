@@ -1,5 +1,5 @@
+using Ublk.Replication.Replica;
 using Ublk.Replication.Snapshots;
-using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
 using Ublk.Wire;
@@ -46,7 +46,7 @@ public sealed partial class ReplicaCut : IFrozenImage
         long offsetBytes, Memory<byte> buffer, CancellationToken cancellationToken)
     {
         DataRanges.CheckRead(this, offsetBytes, buffer.Length);
-        int fits = IFrozenImage.MaxReadBytes - (int)(offsetBytes % StoreFormat.GrainBytes);
+        int fits = IFrozenImage.MaxReadBytes - (int)(offsetBytes % BlockChecksum.BlockBytes);
         if (buffer.Length > fits)
         {
             await ReadAsync(offsetBytes + fits, buffer[fits..], cancellationToken).ConfigureAwait(false);

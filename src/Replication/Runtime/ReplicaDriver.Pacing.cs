@@ -41,7 +41,7 @@ internal sealed partial class ReplicaDriver
                 _isBackground = true;
                 break;
             case MessageKind.Heartbeat or MessageKind.RegionDone or MessageKind.Flush or MessageKind.Sync:
-            case MessageKind.HolesRequest:
+            case MessageKind.HolesRequest or MessageKind.ChangesRequest or MessageKind.ChangedBlocks:
                 break; // These do not wait for a copy's reads and writes.
             default:
                 HurryCopies();

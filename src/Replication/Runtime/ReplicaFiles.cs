@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -116,7 +117,7 @@ public sealed class ReplicaFiles : IDisposable
             live = ReplicaLiveFile.Open(path, opened.State.Versions.Regions);
             stamped = new StampedImage(path, opened.Superblock.Identity.Incarnation, FileAccess.ReadWrite);
             var guard = new ImageGuard(stamped);
-            opened = guard.Admit(opened, opened.Trusted(live));
+            opened = guard.Admit(opened, opened.Trusted(live)) with { Changes = SavedChanges.Load(path) };
             return new ReplicaFiles(
                 path, image, metadata, checksums, live, livePath, opened, boot,
                 new FileWatch(stamped, guard, opened));

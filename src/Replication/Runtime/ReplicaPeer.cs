@@ -42,18 +42,14 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
 
     void IReplicaSession.Answer<T>(in T message)
     {
-        // First, so that the writer pauses before the reply lets it send more.
-        if (T.Kind == MessageKind.Applied && _bulk!.OnApplied(Applied, _server.Now) is > 0 and long pauseNs)
-        {
-            Session.Send(new Congested(_epoch, (uint)pauseNs));
-        }
-
+        TellOfPause(T.Kind);
         Session.Send(message);
         FlushLater();
     }
 
     void IReplicaSession.Answer<T>(in T message, in IoBuffer payload)
     {
+        TellOfPause(T.Kind);
         Session.Send(message, payload);
         FlushLater();
     }
@@ -78,7 +74,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         EventDispatcher turn = _replica!.Turn;
         turn.Begin();
         _isReceiving = true;
-        if (head.Kind == MessageKind.Write && (Session.Features & (ulong)SessionFeatures.Congestion) != 0)
+        if (head.Kind == MessageKind.Write && Has(SessionFeatures.Congestion))
         {
             _bulk!.OnWrite(head.Read<Write>().Sequence.Value, head.PayloadBytes, Applied);
         }
@@ -126,6 +122,25 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
     }
 
     void ISessionMemory.Return(in IoBuffer buffer) => _replica!.Memory.Return(buffer);
+
+    private bool Has(SessionFeatures feature) => (Session.Features & (ulong)feature) != 0;
+
+    // Before the reply, so that the writer pauses before that lets it send more. An older writer would slow
+    // only its host for the pieces of a copy.
+    private void TellOfPause(MessageKind reply)
+    {
+        long pauseNs = reply switch
+        {
+            MessageKind.Applied => _bulk!.OnApplied(Applied, _server.Now),
+            MessageKind.Copied or MessageKind.CopyChunk when Has(SessionFeatures.Changes) =>
+                _bulk!.OnPiece(_server.Now),
+            _ => 0,
+        };
+        if (pauseNs > 0)
+        {
+            Session.Send(new Congested(_epoch, (uint)pauseNs));
+        }
+    }
 
     private bool TryOpen(scoped in MessageHead head)
     {

@@ -253,7 +253,6 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         if (head.Kind == MessageKind.Congested)
         {
             _home.OnCongested(head.Read<Congested>().PauseNs);
-            return;
         }
 
         _payloads.Hold(payload);

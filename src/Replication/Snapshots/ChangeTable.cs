@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.Store;
 using Ublk.Wire.Ids;
 
@@ -21,6 +22,11 @@ internal sealed record ChangeTable(
     /// <summary>The tag of each epoch; empty if an older program has saved the table.</summary>
     public EpochTag[] Tags { get; init; } = [];
 
+    /// <summary>
+    /// Which blocks of the regions have changed; it may also list changes after the moment.
+    /// </summary>
+    public ChangeRecord Blocks { get; init; } = new();
+
     /// <summary>The moment.</summary>
     public ChangeMark Mark => UntaggedMark with { First = TaggedFirst(History.Length - 1) };
 
@@ -28,12 +34,12 @@ internal sealed record ChangeTable(
     public ChangeMark UntaggedMark => new(Volume, History[^1].Epoch, History[^1].Sequence, Sequence);
 
     /// <summary>The regions that were ever written; all others read as zeros.</summary>
-    public List<ByteRange> Written() => NewerThan(0);
+    public List<ByteRange> Written() => NewerThan(0, new ChangeRecord());
 
     /// <inheritdoc cref="IFrozenImage.ChangedAsync" path="/summary"/>
     /// <param name="since">The earlier moment.</param>
     public List<ByteRange>? ChangedSince(ChangeMark since) =>
-        IsInPast(since) ? NewerThan(since.Sequence) : null;
+        IsInPast(since) ? NewerThan(since.Sequence, Blocks) : null;
 
     // An import begins epochs anew, and a loss ends an epoch before what was once durable.
     private bool IsInPast(ChangeMark mark)
@@ -85,16 +91,21 @@ internal sealed record ChangeTable(
     private bool MayHaveLostSince(int at) => History.Skip(at).Zip(History.Skip(at + 1))
         .Any(pair => pair.Second.Epoch - pair.First.Epoch >= EpochHistory.SkippedAtLoss / 2);
 
-    private List<ByteRange> NewerThan(ulong sequence)
+    private List<ByteRange> NewerThan(ulong sequence, ChangeRecord blocks)
     {
         List<ByteRange> ranges = [];
         int end = Versions.Regions;
         for (int at = Versions.NextOther(0, 0, end); at < end; at = Versions.NextOther(0, at + 1, end))
         {
-            if (Versions[at] > sequence)
+            (long offset, int length) = StoreFormat.RangeOfRegion(at, SizeBytes);
+            foreach ((int first, int stop) in blocks.Since(sequence, at, Versions[at]).Runs())
             {
-                (long offset, int length) = StoreFormat.RangeOfRegion(at, SizeBytes);
-                ByteRange.Append(ranges, new ByteRange(offset, length));
+                int start = first * BlockSet.BlockBytes;
+                if (start < length)
+                {
+                    int bytes = Math.Min(length, stop * BlockSet.BlockBytes) - start;
+                    ByteRange.Append(ranges, new ByteRange(offset + start, bytes));
+                }
             }
         }
 

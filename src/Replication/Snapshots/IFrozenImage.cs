@@ -27,7 +27,7 @@ public interface IFrozenImage : IAsyncDisposable
     Task<IReadOnlyList<ByteRange>> DataAsync(CancellationToken cancellationToken);
 
     /// <summary>
-    /// Ascending ranges of whole regions that cover every change since an earlier moment; null if that
+    /// Ascending ranges, in blocks of 4 KiB, that cover every change since an earlier moment; null if that
     /// moment is not in this image's past. What the volume has grown by, and nobody wrote, is not listed.
     /// </summary>
     Task<IReadOnlyList<ByteRange>?> ChangedAsync(ChangeMark since, CancellationToken cancellationToken);

@@ -40,6 +40,8 @@ public sealed partial class SavedImage
     /// <param name="bytes">Whole blocks of 4 KiB from a sound copy, up to 1 MiB.</param>
     public void Repair(long offsetBytes, ReadOnlySpan<byte> bytes)
     {
+        // The spare shares the damaged block, and would hand it to the next snapshot.
+        File.Delete(SpareImage.PathOf(_path));
         using FileHandle image = FileHandle.Open(_path, FileAccess.ReadWrite);
         using FileHandle sums = FileHandle.Open(_sumsPath, FileAccess.ReadWrite);
         var writer = new SnapshotWriter(image, sums, _ => true);
@@ -74,6 +76,9 @@ public sealed partial class SavedImage
             _ = UseFile(file => Read(file, piece.OffsetBytes, bytes));
             writer.Put(piece.OffsetBytes, bytes.Span);
         }
+
+        // What was cloned after a deletion would be holes, or the blocks of a later snapshot.
+        _ = UseFile(_ => 0);
     }
 
     /// <summary>Gives an empty image its contents, durably.</summary>
@@ -98,9 +103,6 @@ public sealed partial class SavedImage
 
             SnapshotWriter.Check(checksums.Sync(), "sync");
         }
-
-        // A deletion shortens the file, and what was cloned after that would be holes.
-        _ = UseFile(_ => 0);
 
         static void Write(FileHandle file, ReadOnlySpan<byte> bytes, long offsetBytes) =>
             SnapshotWriter.Check(

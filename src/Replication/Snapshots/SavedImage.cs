@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.Replica;
 using Ublk.Uring.Native;
 
@@ -24,7 +25,12 @@ public sealed partial class SavedImage : IFrozenImage
     /// <inheritdoc/>
     public ChangeMark Mark => _table.Mark;
 
-    internal ChangeTable Table => _table;
+    /// <summary>Blocks at its first use.</summary>
+    internal ChangeTable Table => field ??=
+        SavedChanges.Load(_path) is { } saved && saved.Position == _table.Sequence
+            ? _table with { Blocks = saved.Record } : _table;
+
+    internal string ImagePath => _path;
 
     internal FileHandle? Sums => _sums;
 
@@ -63,7 +69,7 @@ public sealed partial class SavedImage : IFrozenImage
     /// <inheritdoc/>
     public Task<IReadOnlyList<ByteRange>?> ChangedAsync(
         ChangeMark since, CancellationToken cancellationToken) =>
-        Task.Run<IReadOnlyList<ByteRange>?>(() => _table.ChangedSince(since), cancellationToken);
+        Task.Run<IReadOnlyList<ByteRange>?>(() => Table.ChangedSince(since), cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask DisposeAsync()
@@ -78,7 +84,8 @@ public sealed partial class SavedImage : IFrozenImage
         _sums?.Dispose();
     }
 
-    // The end is probed afterwards: what a file lacks that was cut short meanwhile would pass for zeros.
+    // The end is probed afterwards: what a file lacks that was cut short meanwhile would pass for zeros. A
+    // file that has lost its name may have become a spare, with the blocks of a later snapshot.
     private T UseFile<T>(Func<FileHandle, T> use)
     {
         try
@@ -86,6 +93,11 @@ public sealed partial class SavedImage : IFrozenImage
             return _file.WhileOpen(file =>
             {
                 T result = use(file);
+                if (!File.Exists(_path))
+                {
+                    throw new SnapshotException($"{_path} was deleted");
+                }
+
                 return file.ReadAt(stackalloc byte[1], SizeBytes - 1) == 1 ? result
                     : throw new SnapshotException($"{_path} is unreadable, or shorter than its snapshot");
             });

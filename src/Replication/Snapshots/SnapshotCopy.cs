@@ -1,4 +1,5 @@
 using Ublk.Replication.Pacing;
+using Ublk.Replication.Replica;
 using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Snapshots;
@@ -35,8 +36,8 @@ public sealed class SnapshotCopy(IFrozenImage source, byte[] versions)
         await source.RequireSpaceAsync(data, SpaceBytes, pace, cancellationToken).ConfigureAwait(false);
         using FileHandle live = FileHandle.Open(ReplicaImage, FileAccess.Read);
         List<ByteRange>? later = Neighbour?.Table.ChangedSince(_table.Mark);
-        List<ByteRange>? changed = Neighbour is null ? null
-            : later ?? _table.ChangedSince(Neighbour.Mark);
+        IReadOnlyList<ByteRange>? changed = Neighbour is null ? null
+            : later ?? await source.ChangedAsync(Neighbour.Mark, cancellationToken).ConfigureAwait(false);
         return await SnapshotWriter.CreateAsync(
             imagePath, versionsPath, _table, changed is null ? null : Neighbour, hasRoom, WriteAsync)
             .ConfigureAwait(false);
@@ -51,7 +52,7 @@ public sealed class SnapshotCopy(IFrozenImage source, byte[] versions)
                 hasSums ? Inherit(writer, changed!, data) : data,
                 (offset, bytes) =>
                 {
-                    var whole = new ByteRange(offset, SnapshotWriter.ClonedOf(bytes.Length));
+                    var whole = new ByteRange(offset, bytes.Length - bytes.Length % BlockChecksum.BlockBytes);
                     isShared |= whole.LengthBytes > 0 && donor is not null && writer.TryClone(donor, whole);
                     writer.Put(offset, bytes);
                     writer.Sum(offset, bytes);
@@ -63,7 +64,7 @@ public sealed class SnapshotCopy(IFrozenImage source, byte[] versions)
 
     // Clones the neighbour, and returns the data that may differ from it.
     private IEnumerable<ByteRange> Inherit(
-        SnapshotWriter writer, List<ByteRange> changed, IReadOnlyList<ByteRange> data)
+        SnapshotWriter writer, IReadOnlyList<ByteRange> changed, IReadOnlyList<ByteRange> data)
     {
         long size = _table.SizeBytes, cloned = SnapshotWriter.ClonedOf(Math.Min(size, Neighbour!.SizeBytes));
         Neighbour.CloneInto(writer, cloned);

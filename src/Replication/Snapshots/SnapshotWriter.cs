@@ -1,4 +1,5 @@
 using System.Buffers;
+using Ublk.Replication.Changes;
 using Ublk.Replication.Store;
 using Ublk.Uring.Native;
 
@@ -24,14 +25,22 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
     /// A snapshot on the same disk, whose checksums they begin with if they can.
     /// </param>
     /// <param name="write">Fills them; it is told whether they have those checksums.</param>
+    /// <param name="hasImage">Whether the image exists already, and is to keep its bytes.</param>
     public static async Task<T> CreateAsync<T>(
         string imagePath, string versionsPath, ChangeTable table, SavedImage? earlier,
-        Func<long, bool> hasRoom, Func<SnapshotWriter, bool, Task<T>> write)
+        Func<long, bool> hasRoom, Func<SnapshotWriter, bool, Task<T>> write, bool hasImage = false)
     {
         string sumsPath = SnapshotChecksums.PathOf(versionsPath);
         try
         {
-            using FileHandle image = Create(imagePath, []), sums = Create(sumsPath, []);
+            using FileHandle image =
+                hasImage ? FileHandle.Open(imagePath, FileAccess.ReadWrite) : Create(imagePath, []);
+            using FileHandle sums = Create(sumsPath, []);
+            if (table.Blocks.TableCount > 0)
+            {
+                new SavedChanges(table.Blocks, table.Sequence).Save(imagePath);
+            }
+
             _ = Xfs.LimitReservations(image);
             _ = Xfs.LimitReservations(sums);
             bool hasSums = earlier?.Sums is { } theirs && TryClone(sums, theirs, new ByteRange(0, 0));
@@ -45,7 +54,7 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
         }
         catch
         {
-            Array.ForEach([imagePath, versionsPath, sumsPath], File.Delete);
+            Array.ForEach([imagePath, versionsPath, sumsPath, SavedChanges.PathOf(imagePath)], File.Delete);
             throw;
         }
     }

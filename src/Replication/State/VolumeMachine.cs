@@ -78,9 +78,6 @@ public sealed partial class VolumeMachine
     /// <summary>The operations that some replica may still need.</summary>
     public WriteWindow Window => _writes.Window;
 
-    /// <summary>The ranges that replicas may lack after leaving the stream.</summary>
-    internal Absences Absences => _writes.Absences;
-
     /// <summary>Whether a replica has operations waiting because its disk is full.</summary>
     /// <param name="replica">Its place.</param>
     public bool LacksRoom(int replica) => _writes.LacksRoom(replica);
@@ -204,7 +201,6 @@ public sealed partial class VolumeMachine
         _clock.Now = now;
         _replicas.Reconfigure(configuration);
         _writes.KeepNothing();
-        _writes.Absences.EndAll();
         _flushes.Ask(Acknowledged);
         _writes.AcknowledgeAll();
         _writes.Pump();

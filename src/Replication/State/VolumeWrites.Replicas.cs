@@ -47,7 +47,6 @@ internal sealed partial class VolumeWrites
     public void BecomeCurrent(int replica, ulong applied)
     {
         _replicas.Move(replica, LinkStage.InStream, isCurrent: true);
-        Absences.End(replica);
         for (ulong sequence = Window.Base; sequence < Window.Next; sequence++)
         {
             ref WindowOperation operation = ref Window[sequence];
@@ -80,7 +79,6 @@ internal sealed partial class VolumeWrites
     public void Leave(int replica, LinkStage stage, bool mayReturn = false)
     {
         _kept = _kept.Set(replica, mayReturn && (_replicas.Counting | _kept).Has(replica));
-        Absences.Begin(replica);
         Batching.EndRun();
         _replicas.Move(replica, stage, isCurrent: false);
         if (replica == _local)
@@ -144,7 +142,6 @@ internal sealed partial class VolumeWrites
 
     private void LeaveBehind(int place)
     {
-        Absences.Begin(place);
         _replicas.Move(place, LinkStage.Behind, isCurrent: false);
         _effects.LeaveStream(place, LeaveReason.TooSlow);
     }

@@ -42,7 +42,6 @@ internal sealed partial class VolumeWrites
         Window = new WriteWindow(firstSequence, options.WindowOperations, options.WindowBytes);
         Growth = new WindowGrowth(options, Window, replicas, clock, alarm, effects);
         Flow = new FlowControl(options, Window, replicas, clock, effects);
-        Absences = new Absences(replicas, Window, isUsed: !options.ChecksLocalReads);
         _open = new RangeIndex(options.WindowOperations);
         _held = new Queue<ulong>(options.MaxRequests);
         _copied = new Queue<ulong>(options.MaxRequests);
@@ -58,9 +57,6 @@ internal sealed partial class VolumeWrites
 
     /// <summary>Decides which operations wait at the writer.</summary>
     public FlowControl Flow { get; }
-
-    /// <summary>The ranges that replicas may lack after leaving the stream.</summary>
-    public Absences Absences { get; }
 
     /// <summary>Highest acknowledged sequence.</summary>
     public ulong Acknowledged { get; private set; }
@@ -253,7 +249,6 @@ internal sealed partial class VolumeWrites
         operation.SequencedAt = _clock.Now;
         _lastForLocal = IsLocalWaitedFor ? operation.Sequence : _lastForLocal;
         _replicas.Touched.Add(operation.OffsetBytes, operation.LengthBytes, operation.Sequence);
-        Absences.Add(operation);
         _open.Add(Window.SlotOf(operation.Sequence), operation.Sequence, operation.OffsetBytes,
             operation.LengthBytes);
         bool isCommit = MustBeDurable(operation) ||

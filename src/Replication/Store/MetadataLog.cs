@@ -81,6 +81,9 @@ public sealed partial class MetadataLog
     /// <summary>Number of the last durable record.</summary>
     public ulong LastRecord => _lastRecord;
 
+    /// <summary>The checksum of that record.</summary>
+    internal uint LastCrc => _lastCrc;
+
     /// <summary>Whether nothing is queued or in flight.</summary>
     public bool IsIdle => _flight == Flight.None && _queue.Bytes == 0 && !_checkpoint.IsActive;
 

@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.Snapshots;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
@@ -106,8 +107,8 @@ public static class ReplicaFormat
     }
 
     /// <summary>
-    /// Removes a replica that is not open: image, metadata, checksums and live page. If interrupted, it
-    /// leaves no valid replica, and a second call removes the rest.
+    /// Removes a replica that is not open, with all its files. If interrupted, it leaves no valid replica,
+    /// and a second call removes the rest.
     /// </summary>
     /// <param name="image">Path of the image, a regular file; it need not exist.</param>
     /// <exception cref="IOException">Something could not be removed.</exception>
@@ -124,6 +125,7 @@ public static class ReplicaFormat
         }
 
         File.Delete(live);
+        File.Delete(SavedChanges.PathOf(image));
         ChecksumFile.Remove(image);
         File.Delete(image);
         StoreFiles.SyncDirectoryOf(image);

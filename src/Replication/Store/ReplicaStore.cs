@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Uring.Native;
 using Ublk.Wire.Blocks;
 using Ublk.Wire.Ids;
@@ -45,6 +46,9 @@ public sealed record OpenedReplica
 
     /// <summary>The ring's layout.</summary>
     public RingLayout Layout => Superblock.Layout;
+
+    /// <summary>What some close has saved; it holds only if the ring has not moved on since.</summary>
+    internal SavedChanges? Changes { get; init; }
 
     /// <summary>The page in a live file, if it can be trusted.</summary>
     internal LivePage<MappedLiveMemory>? Trusted(ReplicaLiveFile? live) =>

@@ -77,6 +77,9 @@ public static class StoreFormat
     /// <summary>Suffix added to the image's name for the live page.</summary>
     public const string LiveEnding = ".qlive";
 
+    /// <summary>Ending of the file of changed blocks.</summary>
+    public const string ChangesEnding = ".qchanges";
+
     /// <summary>The byte range of a region; the last one may be shorter.</summary>
     /// <param name="sizeBytes">Size of the volume.</param>
     public static (long OffsetBytes, int LengthBytes) RangeOfRegion(int region, long sizeBytes)

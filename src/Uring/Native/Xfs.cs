@@ -15,7 +15,7 @@ public static class Xfs
     // In words of 32 bits: struct xfs_fsop_geom, which begins with the block size; struct fsxattr, which
     // begins with its flags; and struct xfs_fs_eofblocks, which begins with a version and flags.
     private const int GeometryWords = 64, AttributeWords = 7, FreeWords = 32;
-    private const int HintAt = 4, LabelBytes = 256;
+    private const int ExtentsAt = 2, HintAt = 4, LabelBytes = 256;
     private const uint HasHint = 0x10000, FreeVersion = 1, AlsoOpenFiles = 1;
 
     /// <summary>
@@ -48,6 +48,15 @@ public static class Xfs
         new Span<uint>(request, FreeWords).Clear();
         (request[0], request[1]) = (FreeVersion, AlsoOpenFiles);
         return file is not null && Libc.Ioctl(file.Fd, FreeReserved, request) == 0;
+    }
+
+    /// <summary>The number of a file's extents; null if it is not on XFS, or after an error.</summary>
+    public static unsafe long? ExtentsOf(string path)
+    {
+        using FileHandle? file = Open(path);
+        uint* attributes = stackalloc uint[AttributeWords];
+        return file is null || Libc.Ioctl(file.Fd, GetAttributes, attributes) < 0
+            ? null : attributes[ExtentsAt];
     }
 
     /// <summary>The label of the filesystem of a path; null if that is no XFS, or after an error.</summary>

@@ -42,6 +42,8 @@ public static class MessageFields
             case MessageKind.RegionDone: Put<RegionDone, TSink>(head, ref fields); break;
             case MessageKind.HolesRequest: Put<HolesRequest, TSink>(head, ref fields); break;
             case MessageKind.Holes: Put<Holes, TSink>(head, ref fields); break;
+            case MessageKind.ChangesRequest: Put<ChangesRequest, TSink>(head, ref fields); break;
+            case MessageKind.ChangedBlocks: Put<ChangedBlocks, TSink>(head, ref fields); break;
             case MessageKind.Configure: Put<Configure, TSink>(head, ref fields); break;
             case MessageKind.Configured: Put<Configured, TSink>(head, ref fields); break;
             default: throw new InvalidOperationException($"{head.Kind} has no fields");

@@ -14,7 +14,7 @@ public static class ProtocolVersion
 
     /// <summary>All optional features that this program supports.</summary>
     public static SessionFeatures Features =>
-        SessionFeatures.All | SessionFeatures.Holes | SessionFeatures.Outage;
+        SessionFeatures.All | SessionFeatures.Holes | SessionFeatures.Outage | SessionFeatures.Changes;
 }
 
 /// <summary>The first field of every message. Numbers are grouped by tens and never used again.</summary>
@@ -90,6 +90,10 @@ public enum MessageKind : byte
     HolesRequest = 56,
     /// <summary><see cref="Messages.Holes"/></summary>
     Holes = 57,
+    /// <summary><see cref="Messages.ChangesRequest"/></summary>
+    ChangesRequest = 58,
+    /// <summary><see cref="Messages.ChangedBlocks"/></summary>
+    ChangedBlocks = 59,
 
     /// <summary><see cref="Messages.Configure"/></summary>
     Configure = 60,

@@ -79,6 +79,8 @@ public sealed class MessageParser
             case MessageKind.RegionDone: Read<RegionDone>(ref fields, count); break;
             case MessageKind.HolesRequest: Read<HolesRequest>(ref fields, count); break;
             case MessageKind.Holes: Read<Holes>(ref fields, count); break;
+            case MessageKind.ChangesRequest: Read<ChangesRequest>(ref fields, count); break;
+            case MessageKind.ChangedBlocks: Read<ChangedBlocks>(ref fields, count); break;
             case MessageKind.Heartbeat: Read<Heartbeat>(ref fields, count); break;
             case MessageKind.Grant: Read<Grant>(ref fields, count); break;
             case MessageKind.Release: Read<Release>(ref fields, count); break;

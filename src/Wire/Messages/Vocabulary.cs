@@ -146,6 +146,10 @@ public enum SessionFeatures : ulong
     /// <summary>A voided replica becomes sound if its list of missing regions repeats its claim.</summary>
     Outage = 16,
     /// <summary>
+    /// The replica understands <see cref="ChangesRequest"/> and <see cref="ChangedBlocks"/>.
+    /// </summary>
+    Changes = 32,
+    /// <summary>
     /// All features of release 0.3. Callers compile this value in, so it cannot grow;
     /// <see cref="ProtocolVersion.Features"/> also has the later ones.
     /// </summary>

@@ -1,6 +1,7 @@
 using System.IO.Pipelines;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.Features;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -14,7 +15,8 @@ namespace Ublk.Wire.Transport;
 /// the stream or when the reader is completed; output, when it is completed and fully sent. The first failure
 /// ends both, and readers and writers see that failure from then on.
 /// </summary>
-public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportMember
+public sealed class RingConnection
+    : ConnectionContext, IDuplexPipe, ITransportMember, IConnectionSocketFeature
 {
     /// <summary>How often a <see cref="Gate"/> that holds bytes is asked again.</summary>
     internal static readonly TimeSpan GatePause = TimeSpan.FromMilliseconds(5);
@@ -86,6 +88,7 @@ public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportM
             {
                 _features = new FeatureCollection();
                 _features.Set(_loop);
+                _features.Set<IConnectionSocketFeature>(this);
             }
 
             return _features;
@@ -101,6 +104,8 @@ public sealed class RingConnection : ConnectionContext, IDuplexPipe, ITransportM
 
     /// <inheritdoc/>
     public override IDuplexPipe Transport { get; set; }
+
+    Socket IConnectionSocketFeature.Socket => _socket;
 
     internal RingFile File { get; }
 

@@ -76,7 +76,7 @@ public sealed class IncrementTests
             nbdcopy '{{uri}}' copy && cmp copy second &&
                 nbdinfo --map=qemu:dirty-bitmap:{{mark}} '{{uri}}' | awk '$3 { print $1, $2 }'
             """);
-        Assert.Equal("1048576 1048576\n5242880 1048576\n", map.Done().Output);
+        Assert.Equal("1048576 4096\n5242880 1048576\n", map.Done().Output);
         await node.DoAsync("snapshot", "delete", "db@two", "--yes");
         Assert.NotEqual(0, (await bench.ShellAsync(node, $"nbdcopy '{uri}' copy")).Code);
         (await EndOfAsync(export)).Refused(Failure, "cannot read db@two", "the export has ended");

@@ -1,4 +1,5 @@
 using Ublk.Testing.Network;
+using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Findings;
@@ -40,6 +41,20 @@ public sealed class NetworkFindingTests
 
             await cluster.Beta.KillAsync();
             await alpha.TellsAsync("large", "served-while-copying");
+        });
+    }
+
+    [Fact]
+    public async Task ALinkThatIsTooSlowIsNamed()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(isApart: true);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode alpha = cluster.Alpha;
+            await alpha.ServeAsync("db", s_voters);
+            await cluster.Network.LimitAsync(2, "20mbit");
+            await alpha.TellsAsync("db", "replica-link-slow")
+                .WhileRepeatingAsync(() => alpha.FillAsync("db", 16, seed: 1));
         });
     }
 

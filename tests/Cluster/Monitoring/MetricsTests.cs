@@ -131,12 +131,12 @@ public sealed class MetricsTests : IDisposable
                 series.ContainsKey("qublk_volume_spare_replicas{volume=db}"));
         }
 
-        // Only a cluster with a witness, an NVMe host, an expiring access or a service has these.
+        // Only a cluster with a witness, an NVMe host, an expiring access, a service or XFS has these.
         Assert.All(
             MetricCatalog.All.Except(
             [
                 MetricCatalog.ExcludedReplicas, MetricCatalog.Witness, MetricCatalog.NvmePath,
-                MetricCatalog.AccessExpiry, MetricCatalog.ServiceState,
+                MetricCatalog.AccessExpiry, MetricCatalog.ServiceState, MetricCatalog.ImageExtents,
             ]),
             metric => Assert.Contains($"# TYPE {metric.Name} ", all));
     }

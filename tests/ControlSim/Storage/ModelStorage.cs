@@ -1,6 +1,7 @@
 using Ublk.Node.Disks;
 using Ublk.Node.Hosting;
 using Ublk.Node.Snapshots.Storage;
+using Ublk.Replication.Pacing;
 using Ublk.Replication.Runtime;
 
 namespace Ublk.ControlSim;
@@ -9,6 +10,8 @@ namespace Ublk.ControlSim;
 internal sealed class ModelStorage(Daemon daemon) : INodeStorage
 {
     public string DataDirectory => "/data";
+
+    public BackgroundPace Background => new(new Contention(), daemon.Time);
 
     /// <summary>Those that the daemon's metadata lists.</summary>
     public IEnumerable<ModelDisk> Disks =>

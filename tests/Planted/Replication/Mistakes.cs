@@ -24,6 +24,18 @@ internal enum Mistake
     LostBlockShown,
     /// <summary>A lost block is not marked in the block itself. Breaks section 7.</summary>
     LostBlockNotMarked,
+    /// <summary>A change that gives way to a newer one is forgotten. Breaks rule 32.</summary>
+    OldChangeForgotten,
+    /// <summary>A new table of changes ignores the versions of its regions. Breaks rule 32.</summary>
+    TableWithoutPast,
+    /// <summary>The record of changes does not note what a copy has brought. Breaks rule 32.</summary>
+    CopiedChangesNotNoted,
+    /// <summary>Saved changes are used although the replica was opened since. Breaks rule 32.</summary>
+    StaleChangesTrusted,
+    /// <summary>Only the source's changes are copied. Breaks rule 33.</summary>
+    TargetsChangesIgnored,
+    /// <summary>A resync goes on at full speed while it delays commits. Breaks section 7.</summary>
+    CopyIgnoresNetwork,
     /// <summary>A write is answered when the local replica has it. Breaks section 4.4.</summary>
     AcknowledgeBeforeQuorum,
     /// <summary>
@@ -276,10 +288,6 @@ internal enum Mistake
     /// Operations since the comparison are not missing to a joining replica. Breaks section 7.
     /// </summary>
     JoinWithoutOperations,
-    /// <summary>
-    /// Operations in flight to a replica when it left count as applied there. Breaks section 7.
-    /// </summary>
-    AbsenceWithoutWindow,
 
     /// <summary>A replica is sent its whole backlog at its first answer.</summary>
     BacklogSentAtOnce,
@@ -289,11 +297,6 @@ internal enum Mistake
 
     /// <summary>What waited for a session is sent in a later one.</summary>
     BacklogOutlivesSession,
-    /// <summary>
-    /// A replica that has lost its memory while it was away is compared only where something was written.
-    /// Breaks section 7.
-    /// </summary>
-    AbsenceTrusted,
     /// <summary>
     /// All of a region is pushed although its source has not applied what its target has. Breaks section 7.
     /// </summary>

@@ -29,6 +29,7 @@ internal sealed partial class ClusterHistory
             RegionsAfterOutage = _isScripted ? RegionsAfterOutage : (int)(epoch % 4),
             CopyIntervalNs = CopyIntervalOf(epoch),
             RewriteStreak = _options.RewriteStreak,
+            Network = (_isScripted ? YieldsOnNetwork : epoch % 2 == 1) ? new() { IsNetwork = true } : null,
             Serving = new VolumeOptions
             {
                 WindowOperations = _options.WindowOperations,

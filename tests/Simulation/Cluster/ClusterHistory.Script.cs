@@ -54,6 +54,9 @@ internal sealed partial class ClusterHistory
     /// <summary>Time between two background copies, for writers that attach the volume.</summary>
     public int CopyIntervalMs { get; set; }
 
+    /// <summary>Whether the copies of writers that attach the volume yield on the network.</summary>
+    public bool YieldsOnNetwork { get; set; }
+
     /// <summary>The replica in a place.</summary>
     public ReplicaHost this[int place] => _hosts[place];
 

@@ -90,8 +90,16 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
     public bool HasLivePeer(int place) => _sessions[place]?.Peer is { IsAlive: true };
 
     /// <summary>Submits a request of the host.</summary>
-    public void Submit(in BlockRequest request, IBlockCompletion completion) =>
+    public void Submit(in BlockRequest request, IBlockCompletion completion)
+    {
+        // The world's links have no rate, so each request stands for a commit that copies have delayed.
+        if (Options.Network?.HadTransferSince(Now) == true)
+        {
+            Options.Network.OnDelayed(LatencyModel.Millisecond, Now);
+        }
+
         Machine.Submit(request, completion, Now);
+    }
 
     /// <summary>Adds a replica as a learner; a second call does nothing.</summary>
     public void Add(int place, ReplicaHost host)

@@ -11,6 +11,9 @@ internal sealed partial class ReplicaHost
     private ulong _mounting = 1;
     private bool _mustReturnExact;
 
+    // As the file does, this stays through later openings and crashes.
+    private byte[] _savedChanges = [];
+
     /// <summary>Whether it is closing in order, and so takes no more messages.</summary>
     public bool IsClosing { get; private set; }
 
@@ -36,6 +39,13 @@ internal sealed partial class ReplicaHost
         if (machine.State.Boot.IsClosed && machine.Durable != machine.Applied)
         {
             throw new HistoryException($"replica {Place} has closed in order, but D is not A");
+        }
+
+        if (machine.ChangesToSave is { } changes)
+        {
+            using var file = new MemoryStream();
+            changes.Write(file);
+            _savedChanges = file.ToArray();
         }
 
         return _mustReturnExact = !machine.IsDead && !machine.HasFailed &&

@@ -13,7 +13,7 @@ internal sealed partial class ReplicaHost
 
     /// <summary>What its program offers. In some worlds the first node runs the first release.</summary>
     public SessionFeatures Features =>
-        Place == 0 && _world.Options.Seed % 8 == 7 ? SessionFeatures.None : ProtocolVersion.Features;
+        Place == 0 && _world.Options.Seed % 8 == 7 ? SessionFeatures.None : _world.Options.Features;
 
     SessionFeatures IReplicaEffects.FeaturesOf(int session) => Features;
 

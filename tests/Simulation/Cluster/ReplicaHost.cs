@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.Replica;
 using Ublk.Replication.Store;
 using Ublk.Tests.Simulation.Network;
@@ -164,6 +165,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
             MustBeVoided = mustBeVoided,
             HasFailed = claim.HasFailed,
             Findings = found.Findings,
+            Changes = SavedChanges.Read(new MemoryStream(_savedChanges)),
         };
         if (Admit(loaded, page) is not { } opened)
         {

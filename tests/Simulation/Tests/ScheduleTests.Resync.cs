@@ -90,7 +90,7 @@ public sealed partial class ScheduleTests
     // fifth more than that is brought to it.
     private static void AResyncCopiesWhatChanged(ClusterHistory history)
     {
-        const int Blocks = 80, Distance = 11, BlockBytes = 4096;
+        const int Blocks = 80, Distance = 11;
         history.Serve(0);
         for (int i = 0; i < Blocks; i++)
         {

@@ -23,6 +23,7 @@ public sealed partial class ScheduleTests
             new("section 11", AWriterWithoutALeaseNamesNoPosition),
             new("section 11", AMarkSurvivesAWriterChange),
             new("section 11", AMarkSurvivesAReplacement),
+            new("rule 32", AResyncPassesItsChangesOn),
             new("section 11", AMissedEpochHidesNoLoss),
             new("section 11", AResyncGoesThroughTheOverlay),
             new("section 11", AReconcileGoesThroughTheOverlay),
@@ -160,8 +161,26 @@ public sealed partial class ScheduleTests
     }
 
     private static void ExpectOnlyThreeChanged(SimulatedCut cut, ChangeMark since) => Expect(
-        cut.Table.ChangedSince(since) is [{ OffsetBytes: 3 << 20, LengthBytes: 1 << 20 }],
-        "exactly the written region has changed");
+        cut.Table.ChangedSince(since) is
+            [{ OffsetBytes: 3 << 20, LengthBytes: 1 << 20 } or
+            { OffsetBytes: Three * BlockBytes, LengthBytes: BlockBytes }],
+        "exactly the written block has changed, or its region");
+
+    private static void AResyncPassesItsChangesOn(ClusterHistory history)
+    {
+        ServeWritten(history);
+        history.WriteDone(Three + 5);
+        history.Rest();
+        ChangeMark mark = history.Snapshot(2).Table.Mark;
+        history.LeaveOut(2);
+        history.WriteDone(Three);
+        Rejoin(history, 2);
+        history.Rest();
+        Expect(
+            history.Snapshot(2).Table.ChangedSince(mark) is
+                [{ OffsetBytes: Three * BlockBytes, LengthBytes: BlockBytes }],
+            "exactly the copied block has changed");
+    }
 
     private static void AResyncGoesThroughTheOverlay(ClusterHistory history)
     {

@@ -97,7 +97,10 @@ public sealed partial class ScheduleTests : IDisposable
         new("section 7", ARepairDoesNotUndoAWrite),
         new("section 7", AScrubContinuesWithoutALostReplica),
         new("rule 19", ASourceHasWhatItsTargetIsNotSent),
-        new("rule 19", APieceWaitsForWhatIsAppliedAgain) { World = s_usual with { RewriteStreak = 0 } },
+        new("rule 19", APieceWaitsForWhatIsAppliedAgain)
+        {
+            World = s_usual with { RewriteStreak = 0, Features = WithoutChanges },
+        },
         new("rule 19", ACopyIsSyncedBeforeItCounts),
         new("rule 26", AHoleIsNotRead),
         new("rule 26", StaleDataUnderAHoleIsRemoved),
@@ -177,15 +180,21 @@ public sealed partial class ScheduleTests : IDisposable
         new("section 7", ALateReplicaWithNoSourceForcesANewEpoch),
         new("section 7", ACopyWaitsForThePiecesOfAFailedOne)
         {
-            World = s_spareHost with { RewriteStreak = 0 },
+            World = s_spareHost with { RewriteStreak = 0, Features = WithoutChanges },
         },
         new("section 7", ALostDiskIsReplaced),
         new("S12", AResyncCopiesWhatChanged),
-        new("section 7", ACopyYieldsToTheHost),
+        new("section 7", ACopyYieldsToTheHost) { World = s_usual with { Features = WithoutChanges } },
         new("section 7", RewrittenRegionsAreNotCompared) { World = s_large },
         new("section 7", AResyncComparesUndeliveredWrites),
         new("section 7", AResyncComparesWritesLostWithPower),
         new("section 7", AShortAbsenceCostsLittle),
+        new("section 7", ACopyYieldsOnTheNetwork) { World = s_large },
+        new("rule 32", ManyChangesMakeARegionWhole),
+        new("rule 32", ACrashFallsBackToRegions),
+        new("rule 32", SavedChangesServeOnce),
+        new("rule 33", ChangesOutlastRebootsAndWriters) { World = s_staysHot },
+        new("rule 33", AGhostBlockIsCopiedToo),
         new("section 4", AShortAbsenceNeedsNoResync) { World = s_usual with { KeepsForAbsent = true } },
         new("section 7", WritesDuringAJoinAreMarkedMissing) { World = s_five },
         new("section 7", ACorruptSourceIsNotCopied) { World = s_checked },
@@ -337,8 +346,12 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(ALearnerMakesFlushesRecorded), nameof(Mistake.LearnerNeedNotSync))]
     [InlineData(nameof(AnAckInAMissingRegionDoesNotCount), nameof(Mistake.AnswersMakeWhole))]
     [InlineData(nameof(ALaggingReplicaCannotListAllChanges), nameof(Mistake.SourceKnowsAll))]
-    [InlineData(nameof(AResyncComparesUndeliveredWrites), nameof(Mistake.AbsenceWithoutWindow))]
-    [InlineData(nameof(AResyncComparesWritesLostWithPower), nameof(Mistake.AbsenceTrusted))]
+    [InlineData(nameof(ManyChangesMakeARegionWhole), nameof(Mistake.OldChangeForgotten))]
+    [InlineData(nameof(ACrashFallsBackToRegions), nameof(Mistake.TableWithoutPast))]
+    [InlineData(nameof(AResyncPassesItsChangesOn), nameof(Mistake.CopiedChangesNotNoted))]
+    [InlineData(nameof(SavedChangesServeOnce), nameof(Mistake.StaleChangesTrusted))]
+    [InlineData(nameof(AGhostBlockIsCopiedToo), nameof(Mistake.TargetsChangesIgnored))]
+    [InlineData(nameof(ACopyYieldsOnTheNetwork), nameof(Mistake.CopyIgnoresNetwork))]
     [InlineData(nameof(AResentWriteCountsAsInFlight), nameof(Mistake.PushedOverOpen))]
     [InlineData(nameof(AResentWriteCountsAsInFlight), nameof(Mistake.FormerAppliedKept))]
     [InlineData(nameof(ACopyDoesNotOverwriteANewerWrite), nameof(Mistake.PieceOverNewer))]

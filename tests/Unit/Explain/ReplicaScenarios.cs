@@ -76,6 +76,8 @@ internal static class ReplicaScenarios
             Scrub = new ScrubReport { RegionsCompared = 2000, IsBrokenOff = true },
         })),
         new("resyncing", "degraded", Healthy.Replica(2, Resyncing(131))),
+        new("link-slow", "degraded", Healthy.Replica(2, Resyncing(131))
+            .Said(2, said => said with { SlowLinkBytesPerSecond = 11 << 20 })),
         new("resyncing-of-five", "degraded", Of(5).Replica(2, Resyncing(131))),
         new("lagging", "degraded", Healthy.Lagging(2, 131)),
         new("lagging-one-lost", "degraded", Healthy.Lagging(2, 131).Away("gamma")),

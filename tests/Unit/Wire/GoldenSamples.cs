@@ -199,6 +199,10 @@ internal static class GoldenSamples
             Epoch = s_epoch, Id = new RequestId(82),
             Runs = new MessageList<VersionRun>([new VersionRun(409_600, 9, new Sequence(100_907))]),
         }),
+        Sample.Of("ChangesRequest", new ChangesRequest(
+            s_epoch, new RequestId(83), 409_600, new Sequence(100_907), new Sequence(131_080))),
+        Sample.Of("ChangedBlocks", new ChangedBlocks(
+            s_epoch, new RequestId(83), 409_600, new Sequence(100_907), Lower: 0x30, Upper: 1)),
     ];
 
     private static Sample[] ConfigurationSamples() =>

@@ -49,6 +49,10 @@ internal sealed class RandomMessages(int seed)
         }),
         MessageKind.Holes =>
             Sample.Of($"{kind}", new Holes { Epoch = Epoch(), Id = Request(), Runs = NextHoles() }),
+        MessageKind.ChangesRequest =>
+            Check(new ChangesRequest(Epoch(), Request(), Page(), Sequence(), Sequence())),
+        MessageKind.ChangedBlocks =>
+            Check(new ChangedBlocks(Epoch(), Request(), Page(), Sequence(), Bits(), Bits())),
         MessageKind.Configure => Sample.Of($"{kind}", NextConfigure()),
         MessageKind.Configured => Check(new Configured(Epoch(), Configuration(), Status())),
         _ => throw new ArgumentOutOfRangeException(nameof(kind), kind, "not a message"),

@@ -61,6 +61,8 @@ internal static class Rewriting
         MessageKind.RegionDone => MessageWriter.Write(head.Read<RegionDone>(), destination),
         MessageKind.HolesRequest => MessageWriter.Write(head.Read<HolesRequest>(), destination),
         MessageKind.Holes => MessageWriter.Write(head.Read<Holes>(), destination),
+        MessageKind.ChangesRequest => MessageWriter.Write(head.Read<ChangesRequest>(), destination),
+        MessageKind.ChangedBlocks => MessageWriter.Write(head.Read<ChangedBlocks>(), destination),
         MessageKind.Configure => MessageWriter.Write(head.Read<Configure>(), destination),
         MessageKind.Configured => MessageWriter.Write(head.Read<Configured>(), destination),
         _ => throw new ArgumentException($"{head.Kind}", nameof(head)),

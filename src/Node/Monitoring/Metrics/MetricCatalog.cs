@@ -52,6 +52,11 @@ internal static class MetricCatalog
     public static Metric NodeDiskState { get; } =
         new("qublk_node_disk_state", Gauge, "1 for the state that the disk is in.", "node", "disk", "state");
 
+    public static Metric ImageExtents { get; } = new(
+        "qublk_replica_image_extents", Gauge,
+        "Extents of a replica's image on XFS. Scattered writes under snapshots add to them.",
+        "volume", "replica", "node");
+
     public static Metric LoopBusy { get; } = new(
         "qublk_loop_busy_seconds_total", Counter,
         "Processor time that an I/O thread has used, without idle polling.", "node", "loop");
@@ -170,7 +175,7 @@ internal static class MetricCatalog
     [
         Requests, RequestFailures, RequestBytes, RequestDuration, RequestsWaiting, Departures,
         DiskSyncDuration, DiskSize,
-        DiskFree, DiskPromised, NodeDiskSize, NodeDiskFree, NodeDiskPromised, NodeDiskState,
+        DiskFree, DiskPromised, NodeDiskSize, NodeDiskFree, NodeDiskPromised, NodeDiskState, ImageExtents,
         LoopBusy, GcPauses, GcCollections, CertificateExpiry,
         HasLeader, IsLeader, FailoverDuration, ScrubSuccess, DrillSuccess, Build,
     ];

@@ -57,6 +57,7 @@ internal sealed class MetricSource
             .. node.Services.Loops.BusyNs.Select(
                 (busyNs, loop) => new Sample(MetricCatalog.LoopBusy, [.. self, $"{loop}"], busyNs / 1e9)),
             .. NodeSamples.OfDisk(self, observed.ReportOf(node.Identity.Node)),
+            .. NodeSamples.OfImages(self[0], observed.ReportOf(node.Identity.Node), state),
             .. NodeSamples.OfSuccesses(_successes.Known, state, node.Identity.Node),
             .. counters.Volumes.SelectMany(NodeSamples.OfRequests),
             .. speaksForAll ? ClusterSamples.Of(observed) : [],

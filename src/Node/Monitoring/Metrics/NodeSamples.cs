@@ -52,6 +52,14 @@ internal static class NodeSamples
         ]),
     ];
 
+    public static IEnumerable<Sample> OfImages(string node, NodeReport? report, ClusterState state) =>
+        from replica in report?.Replicas ?? []
+        let volume = state.VolumeWithId(replica.Name.Volume)
+        where volume is not null && replica.Extents is not null
+        select new Sample(
+            MetricCatalog.ImageExtents, [volume.Name, $"{replica.Name.Replica}", node],
+            replica.Extents!.Value);
+
     /// <summary>The drills, and the volumes whose scrub a node knows or of which it has a replica.</summary>
     public static IEnumerable<Sample> OfSuccesses(Successes known, ClusterState state, uint node)
     {

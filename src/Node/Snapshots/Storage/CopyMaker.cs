@@ -51,7 +51,7 @@ internal sealed class CopyMaker(SnapshotStore store, IRpcClient nodes, VolumeSer
         await using SavedImage image = copy.Open();
         await _copying.GetOrAdd(disk, _ => new()).RunAsync(
             () => image.AddChecksumsAsync(disk.Background, ending));
-        await store.AmendAsync(copy, copy.Record with { Digest = image.Digest() }, disk);
+        await store.AmendAsync(copy, copy.Record with { Digest = image.Digest() });
     }
 
     private async Task CopyAsync(VolumeRecord volume, CopyAction.Fetch fetch, CancellationToken ending)

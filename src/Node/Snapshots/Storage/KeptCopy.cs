@@ -36,6 +36,14 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
 
     public bool IsDamaged => Record.IsDamaged;
 
+    public SpaceUse UseOfSpace(bool isRead) => (Record.IsScheduled, isRead) switch
+    {
+        (true, true) => SpaceUse.ScheduledAndRead,
+        (true, false) => SpaceUse.Scheduled,
+        (false, true) => SpaceUse.ManualAndRead,
+        (false, false) => SpaceUse.Manual,
+    };
+
     /// <summary>Opens it as the base of another file; null unless its checksums are sound.</summary>
     public async Task<SavedImage?> TryOpenSoundAsync()
     {
@@ -56,6 +64,10 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
         await (image?.DisposeAsync() ?? default);
         return null;
     }
+
+    /// <summary>Stands in for a count, which goes through all extents, until the next one. Blocks.</summary>
+    public void Estimate(long ownBytes) =>
+        (OwnBytes, DataBytes) = (ownBytes, BlockImage.AllocatedBytesOf(files.Image));
 
     /// <summary>
     /// Counts its own room. A block that has left the image never returns, so only the next newer file can

@@ -2,6 +2,7 @@ using System.Text.Json;
 using Microsoft.Win32.SafeHandles;
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Replication.Snapshots;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Snapshots.Storage;
@@ -96,27 +97,40 @@ internal sealed record SnapshotFiles(string Folder, string Id)
             return;
         }
 
-        // No power cut may leave a record with a shortened image.
+        DeleteRecord();
+
+        // The next snapshot may be taking the spare at this moment.
+        _ = SpareImage.TryTake(Image, newPath: Image + ".unused");
+        Array.ForEach(Directory.GetFiles(Folder, $"{Path.GetFileName(Image)}*"), Empty);
+        foreach (string file in Directory.GetFiles(Folder, $"{Id}.*"))
+        {
+            File.Delete(file);
+        }
+    }
+
+    /// <summary>
+    /// Makes the other files rubbish. No power cut may leave a record with a changed image.
+    /// </summary>
+    public void DeleteRecord()
+    {
         if (File.Exists(Record))
         {
             File.Delete(Record);
             DurableFile.SyncDirectory(Folder);
         }
+    }
 
-        if (File.Exists(Image))
+    private static void Empty(string path)
+    {
+        if (File.Exists(path))
         {
             using SafeFileHandle image = File.OpenHandle(
-                Image, FileMode.Open, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete);
+                path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete);
             for (long length = RandomAccess.GetLength(image); length > 0;)
             {
                 length = Math.Max(0, length - StepBytes);
                 RandomAccess.SetLength(image, length);
             }
-        }
-
-        foreach (string file in Directory.GetFiles(Folder, $"{Id}.*"))
-        {
-            File.Delete(file);
         }
     }
 

@@ -70,6 +70,23 @@ internal sealed class SnapshotLease
             Digest = Digest, WantedCopies = request.WantedCopies,
         };
 
+    /// <summary>That copy. Blocks.</summary>
+    public KeptCopy CopyFor(PeerKeepRequest request, long keptAt)
+    {
+        var copy = new KeptCopy(Files, RecordOf(request)) { KeptAt = keptAt };
+        if (Cut!.HasUsedSpare)
+        {
+            copy.Estimate(SavingBytes);
+        }
+
+        return copy;
+    }
+
+    /// <summary>Reads for another node or process, and yields to hosts on the disk and the network.</summary>
+    public Task ReadAsync(long offsetBytes, Memory<byte> buffer, CancellationToken ended) =>
+        Disk.Background.TransferAsync(
+            () => Disk.Background.RunAsync(() => Image.ReadAsync(offsetBytes, buffer, ended), ended), ended);
+
     /// <summary>The ranges with data, or with changes. The last list is kept for its later pages.</summary>
     public Task<IReadOnlyList<ByteRange>?> RangesAsync(string? since)
     {

@@ -175,8 +175,7 @@ internal sealed partial class SnapshotStore
 
             try
             {
-                await lease.Disk.Background.RunAsync(
-                    () => lease.Image.ReadAsync(offsetBytes, buffer, ended), ended);
+                await lease.ReadAsync(offsetBytes, buffer, ended);
                 return true;
             }
             catch (SnapshotException) when (

@@ -143,12 +143,16 @@ internal sealed partial class SnapshotStore(
     }));
 
     /// <summary>Replaces the record of a copy, unless that was deleted meanwhile.</summary>
-    public Task AmendAsync(KeptCopy copy, CopyRecord record, NodeDisk disk) => RecordsOf(disk).RunAsync(
-        () => Task.Run(() =>
+    public Task AmendAsync(KeptCopy copy, CopyRecord record) =>
+        IfKeptAsync(copy, () => copy.Files.Write(copy.Record = record));
+
+    /// <summary>Changes the files of a copy, unless its deletion has begun. None begins meanwhile.</summary>
+    public Task IfKeptAsync(KeptCopy copy, Action change) =>
+        RecordsOf(host.Replicas.DiskOf(copy.Record.Replica)).RunAsync(() => Task.Run(() =>
         {
             if (Copies.Contains(copy))
             {
-                copy.Files.Write(copy.Record = record);
+                change();
             }
         }));
 
@@ -158,8 +162,7 @@ internal sealed partial class SnapshotStore(
         if (copy.IsDamaged != isDamaged)
         {
             CopyRecord record = copy.Record with { IsDamaged = isDamaged };
-            await AmendAsync(copy, record, host.Replicas.DiskOf(record.Replica))
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await AmendAsync(copy, record).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -220,6 +223,11 @@ internal sealed partial class SnapshotStore(
         await RecordsOf(host.Replicas.DiskOf(kept.Record.Replica)).RunAsync(() => Task.CompletedTask);
         try
         {
+            if (kind == EventKinds.SnapshotDeleted && host.Replicas.Find(kept.Record.Replica) is not null)
+            {
+                await SpareMaker.TryMakeAsync(this, kept);
+            }
+
             kept.Files.Delete();
         }
         finally
@@ -244,7 +252,8 @@ internal sealed partial class SnapshotStore(
             return new SnapshotQuota(room, diskBytes, freeBytes,
             [
                 .. _kept.Values.Where(kept => IsOn(disk, kept.Files)).Select(kept => new SpaceUser(
-                    kept.Files.Id, UseOf(kept), kept.Record.TakenAt, kept.OwnBytes ?? 0)),
+                    kept.Files.Id, kept.UseOfSpace(isRead: ReadersOf(kept.Files.Id).Any()),
+                    kept.Record.TakenAt, kept.OwnBytes ?? 0)),
 
                 // To drop a temporary cut that has saved nothing would free nothing.
                 .. Lasting.Where(lease => lease.Disk == disk).Where(
@@ -261,16 +270,6 @@ internal sealed partial class SnapshotStore(
                     ? $"{Current(copy.Record)}" : null,
             };
         }
-    }
-
-    private SpaceUse UseOf(KeptCopy kept)
-    {
-        if (ReadersOf(kept.Files.Id).Any())
-        {
-            return kept.Record.IsScheduled ? SpaceUse.ScheduledAndRead : SpaceUse.ManualAndRead;
-        }
-
-        return kept.Record.IsScheduled ? SpaceUse.Scheduled : SpaceUse.Manual;
     }
 
     private static bool IsOn(NodeDisk disk, SnapshotFiles files) =>
@@ -302,7 +301,7 @@ internal sealed partial class SnapshotStore(
             .Where(
                 one => one.Record.Replica == copy.Record.Replica && one.Record.TakenAt > copy.Record.TakenAt)
             .MinBy(one => one.Record.TakenAt);
-        copy.OwnBytes = copy.CountBytes(newer, host.Replicas.ImageOf(copy.Record.Replica));
+        copy.OwnBytes ??= copy.CountBytes(newer, host.Replicas.ImageOf(copy.Record.Replica));
         copy.Files.Write(copy.Record);
         Note(copy);
     }
@@ -344,7 +343,7 @@ internal sealed partial class SnapshotStore(
     private StoredSnapshot Keep(PeerKeepRequest request)
     {
         SnapshotLease lease = Renewed(request.Id);
-        var copy = new KeptCopy(lease.Files, lease.RecordOf(request)) { KeptAt = host.Time.GetTimestamp() };
+        KeptCopy copy = lease.CopyFor(request, keptAt: host.Time.GetTimestamp());
         Add(copy);
         host.Tell(
             lease.Volume, EventKinds.SnapshotCreated, $"snapshot {copy.Record} is kept on node {NodeName}");

@@ -67,9 +67,9 @@ public sealed class ReplicaCutTests : IDisposable
         Write(2);
         ulong[] after = _world.Stamps;
         IReadOnlyList<ByteRange> changed = Get(Cut().ChangedAsync(first.Mark, Stop))!;
-        long[] regions = [.. Enumerable.Range(0, after.Length).Where(block => before[block] != after[block])
-            .Select(block => (long)block * Block >> 20).Distinct()];
-        Assert.Equal(regions, DataRanges.Pieces(changed, 1 << 20).Select(range => range.OffsetBytes >> 20));
+        Assert.Equal(
+            Enumerable.Range(0, after.Length).Where(block => before[block] != after[block]),
+            DataRanges.Pieces(changed, Block).Select(range => (int)(range.OffsetBytes / Block)));
         Assert.Equal(before, Get(StampsAsync(first)));
     }
 

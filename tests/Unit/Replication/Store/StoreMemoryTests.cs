@@ -85,7 +85,7 @@ public sealed class StoreMemoryTests
     [Fact]
     public void AWriterAndItsReplicaOfATebibyte()
     {
-        const int Writes = 20_000;
+        const int Writes = 20_000, ChangedBlocksLimit = 128 << 20;
         using (var warm = new CoreCluster(1, 1L << 30))
         {
             warm.Play(BlockOperation.Write, 100, 10, i => i * 4096L);
@@ -101,7 +101,7 @@ public sealed class StoreMemoryTests
         TestContext.Current.TestOutputHelper?.WriteLine(
             $"writer and replica: {heap} bytes of heap and {live} of the live page");
         Assert.Equal(Writes, cluster.CompletedCount);
-        Assert.InRange(heap + live, 1, Limit);
+        Assert.InRange(heap + live, 1, Limit + ChangedBlocksLimit);
     }
 
     private static OpenedReplica FullReplica(long sizeBytes) =>

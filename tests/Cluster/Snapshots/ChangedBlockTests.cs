@@ -1,0 +1,121 @@
+using Ublk.ControlPlane.Client;
+using Ublk.ControlPlane.Contracts;
+using Ublk.Replication.Snapshots;
+using Ublk.Testing;
+using Ublk.Tests.Cluster.Findings;
+using Ublk.Tests.Cluster.Safeguards;
+using Ublk.Uring.Native;
+using Xunit;
+using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
+
+namespace Ublk.Tests.Cluster.Snapshots;
+
+/// <summary>Snapshots that know the changed blocks, and are made from spare images.</summary>
+public sealed class ChangedBlockTests
+{
+    private const int Block = 4096;
+
+    [Fact]
+    public Task BlocksOutlastARestartButNoCrash() => SnapshotCluster.RunAsync("ext4", async cluster =>
+    {
+        TestNode alpha = cluster.Alpha;
+        ChangeMark mark = SnapshotRules.Mark((await cluster.ChangeAndTakeAsync("first")).Mark);
+        await WriteAsync(alpha, Mebibyte + Block);
+        await RestartAsync(cluster, node => node.TerminateAsync());
+        await WriteAsync(alpha, Mebibyte + 9 * Block);
+        _ = await alpha.TakeAsync(Of("db", "second"));
+        ByteRange[] blocks = [new(Mebibyte + Block, Block), new(Mebibyte + 9 * Block, Block)];
+        Assert.Equal(blocks, await ChangedAsync(alpha, snapshot: null, mark));
+
+        await RestartAsync(cluster, node => node.KillAsync());
+        Assert.Equal([new(Mebibyte, Mebibyte)], await ChangedAsync(alpha, snapshot: null, mark));
+        Assert.Equal(blocks, await ChangedAsync(alpha, "second", mark));
+    });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public Task ADeletedSnapshotsImageBecomesALaterOne(bool hasChecksums) => SnapshotCluster.RunAsync(
+        "xfs",
+        async cluster =>
+        {
+            TestNode alpha = cluster.Alpha;
+            _ = await cluster.ChangeAndTakeAsync("s0");
+            _ = await cluster.ChangeAndTakeAsync("s1");
+            for (int round = 2; round < 6; round++)
+            {
+                await cluster.AllCopiesAreRightAsync();
+                string path = SnapshotCluster.ImageOf(alpha, $"s{round - 2}")!;
+                FileIdentity file = IdentityOf(path);
+                await using var deleted = SavedImage.Open(path, Path.ChangeExtension(path, "versions"));
+                await alpha.DoAsync("snapshot", "delete", $"db@s{round - 2}", "--yes");
+                _ = cluster.Taken.Remove($"s{round - 2}");
+                await Wait.UntilAsync(() => SparesOf(alpha).Length == 1, "alpha has no spare image");
+                _ = await Assert.ThrowsAsync<SnapshotException>(
+                    async () => await deleted.ReadAsync(0, new byte[Block], default));
+                if (round == 4)
+                {
+                    await RestartAsync(cluster, node => node.KillAsync());
+                }
+
+                using (NbdClient client = await NbdClient.ConnectAsync(alpha.SocketOf("db"), "db", default))
+                {
+                    Assert.Equal(0u, await client.ZeroAsync(round * Mebibyte - Block, Mebibyte + 2 * Block));
+                    Array.Clear(cluster.Present, round * Mebibyte - Block, Mebibyte + 2 * Block);
+                }
+
+                _ = await cluster.ChangeAndTakeAsync($"s{round}");
+                await cluster.AllCopiesAreRightAsync();
+                Assert.Equal(file, IdentityOf(SnapshotCluster.ImageOf(alpha, $"s{round}")!));
+            }
+
+            await alpha.DoAsync("snapshot", "delete", "db@s4", "--yes");
+            await alpha.DoAsync("snapshot", "delete", "db@s5", "--yes");
+            await Wait.UntilAsync(() => alpha.SnapshotFiles().Length == 0, "files of snapshots are left");
+        },
+        hasChecksums);
+
+    [Fact]
+    public Task AnImagesExtentsAreExported() => Trials.OnDisksAsync(1, "xfs", async cluster =>
+    {
+        TestNode node = cluster.Alpha;
+        node.Settings["web"] = node.Address;
+        await cluster.RestartAllAsync();
+        await node.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 64 * Mebibyte });
+        await new ScatteredWrites(node.SocketOf("db"), "db", ScatteredWrites.Places(0, 40, Mebibyte, 1))
+            .WriteAsync();
+        await WitnessFindingTests.TheLeaderExportsAsync(
+            [node], "qublk_replica_image_extents{volume=\"db\",replica=\"1\",node=\"alpha\"} 40");
+    });
+
+    private static string[] SparesOf(TestNode node) =>
+        Array.FindAll(node.SnapshotFiles(), file => file.EndsWith(".spare", StringComparison.Ordinal));
+
+    private static FileIdentity IdentityOf(string path) => FileFacts.At(path)!.Value.Identity;
+
+    private static async Task WriteAsync(TestNode node, long offset)
+    {
+        await new ScatteredWrites(node.SocketOf("db"), "db", [offset]).WriteAsync();
+        await TestCluster.UntilInSyncAsync(node, "db");
+    }
+
+    private static async Task RestartAsync(SnapshotCluster cluster, Func<TestNode, Task> end)
+    {
+        foreach (TestNode node in cluster.Nodes)
+        {
+            await end(node);
+        }
+
+        await Task.WhenAll(cluster.Nodes.Select(node => node.StartAsync()));
+        await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
+    }
+
+    private static async Task<IReadOnlyList<ByteRange>?> ChangedAsync(
+        TestNode node, string? snapshot, ChangeMark since)
+    {
+        using AdminClient client = node.Client();
+        await using SnapshotReading reading =
+            await client.OpenAsync(new ReadingRequest { Volume = "db", Snapshot = snapshot });
+        return await reading.ChangedAsync(since, default);
+    }
+}
