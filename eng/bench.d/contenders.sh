@@ -3,7 +3,8 @@
 # and only one is under load. Source this file from the root of the repository, then call start_contenders.
 #
 # Like is compared with like: one fio with one connection; images of the same size on the same filesystem,
-# written in full, past the page cache; three servers at loopback addresses.
+# written in full, past the page cache; three servers at loopback addresses, or on the links of links.sh.
+# There, each client is on the host of its first server.
 #   qublk     three daemons, a volume of three replicas, two of which must have a write; TLS between them;
 #             reached by vhost-user
 #   nbd       such a volume, reached by NBD on a unix socket
@@ -31,6 +32,8 @@ size_mib=${SIZE_MIB:-512}
 read -r -a contenders <<<"${CONTENDERS:-qublk nbd ceph plain}"
 qublk=$(realpath "${QUBLK_BINARY:-artifacts/qublk/qublk}")
 export QUBLK_NO_NETNS=1
+# shellcheck source=eng/bench.d/links.sh
+. eng/bench.d/links.sh
 nodes=3
 files=$(realpath "$(mktemp -d -p "$directory" qublk-bench.XXXXXX)")
 run=$(mktemp -d) # The path of a socket has to be short.
@@ -47,6 +50,7 @@ clean_up() {
     for pid in ${started[@]+"${started[@]}"}; do kill -KILL "$pid" 2>/dev/null || true; done
     cluster_end
     cluster=$files/other cluster_end
+    remove_hosts
     rm -rf "$files" "$run"
 }
 trap clean_up EXIT
@@ -88,8 +92,15 @@ launch() {
 # peer PROGRAM ARGUMENT...: fio, or a program of Ceph.
 peer() {
     local command
-    ceph_command "$CEPH" "$1"
+    ceph_command_on 0 "$1"
     "${command[@]}" "${@:2}"
+}
+
+# ceph_command_on OSD PROGRAM: sets $command, for the host of that OSD.
+ceph_command_on() {
+    local host=/run/netns/$links-$subnet.84.$(($1 + 1))
+    ceph_command "$CEPH" "$2"
+    [[ ! -e $host ]] || command=(nsenter "--net=$host" "${command[@]}")
 }
 
 # load CONTENDER RW BLOCK DEPTH AREA OPTION...: the report is in $run/fio.CONTENDER.
@@ -140,14 +151,14 @@ start_daemons() {
 } >>"$run/log" 2>&1
 
 start_other() {
-    local qublk=$OTHER cluster=$files/other network=127.0.85
+    local qublk=$OTHER cluster=$files/other network=$subnet.85
     mkdir "$cluster"
     start_daemons
     full_volume other nbd
     contenders+=(other)
 }
 
-cluster_address() { echo "${network:-127.0.83}.$1"; }
+cluster_address() { echo "${network:-$subnet.83}.$1"; }
 
 start_plain() {
     local command
@@ -167,13 +178,14 @@ ceph_is_up() { peer ceph osd stat | grep -q '3 up'; }
 
 # Without a manager, authentication or logs.
 start_ceph() {
-    local i id command libraries=$CEPH/usr/lib/x86_64-linux-gnu monitor=v2:127.0.84.1:3300
+    local i id command libraries=$CEPH/usr/lib/x86_64-linux-gnu monitor=v2:$subnet.84.1:3300
+    for i in ${LINK:+1 2 3}; do add_host "$subnet.84.$i"; done
     id=$(</proc/sys/kernel/random/uuid)
     cat >"$CEPH_CONF" <<END
 [global]
 fsid = $id
 mon_host = [$monitor]
-public_addr = 127.0.84.1
+public_addr = $subnet.84.1
 $(printf 'auth_%s_required = none\n' cluster service client)
 $(printf 'debug_%s = 0/0\n' ms osd optracker bluestore bluefs bdev rocksdb rbd objecter monc mon paxos auth)
 run_dir = $run
@@ -194,14 +206,14 @@ END
     mkdir -p "$files"/ceph/{0,1,2}
     peer monmaptool --create --addv a "[$monitor]" --fsid "$id" "$run/monmap"
     peer ceph-mon --mkfs -i a --monmap "$run/monmap"
-    ceph_command "$CEPH" ceph-mon
+    ceph_command_on 0 ceph-mon
     launch ceph-mon "${command[@]}" --foreground -i a
     for i in 0 1 2; do
         id=$(</proc/sys/kernel/random/uuid)
         peer ceph --connect-timeout 60 osd new "$id"
         peer ceph-osd --mkfs -i "$i" --osd-uuid "$id"
-        ceph_command "$CEPH" ceph-osd
-        launch ceph "${command[@]}" --foreground -i "$i"
+        ceph_command_on "$i" ceph-osd
+        launch ceph "${command[@]}" --foreground -i "$i" --public-addr "$subnet.84.$((i + 1))"
     done
     within 120 'three OSDs are up' ceph_is_up
     peer ceph osd pool create rbd 16

@@ -7,18 +7,20 @@
 # shellcheck disable=SC2034 # for cluster.sh
 qublk=$(realpath "${QUBLK_BINARY:-artifacts/qublk/qublk}") nodes=3
 export QUBLK_NO_NETNS=1
+# shellcheck source=eng/bench.d/links.sh
+. eng/bench.d/links.sh
 files=$(realpath "$(mktemp -d -p "${DIRECTORY:-/var/tmp}" qublk-bench.XXXXXX)")
 # The live pages are in the run directories, which belong on a memory filesystem.
 cluster=$(mktemp -d -p /dev/shm qublk-bench.XXXXXX)
 store=$files/store
 mkdir "$store"
-trap 'cluster_end; wait; unmount "$store"/? "$store"; rm -rf "$files" "$cluster"' EXIT
+trap 'cluster_end; remove_hosts; wait; unmount "$store"/? "$store"; rm -rf "$files" "$cluster"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
 unmount() { for path; do ! mountpoint -q "$path" || umount --lazy "$path"; done; }
 
-cluster_address() { echo "127.0.95.$1"; }
+cluster_address() { echo "$subnet.95.$1"; }
 
 fail() {
     echo "eng/bench $(basename "$0"): $1" >&2
@@ -65,3 +67,28 @@ load() {
 
 # figure FILTER: a figure of the last load.
 figure() { sed -n '/^{/,$p' "$files/fio" | jq ".jobs[0] | $1"; }
+
+# await WHAT COMMAND...: for two minutes at most.
+await() {
+    local limit=$((SECONDS + 120))
+    until "${@:2}" >/dev/null 2>&1; do
+        ((SECONDS < limit)) || fail "not within time: $1"
+        sleep 0.1
+    done
+}
+
+is_healthy() { node 1 volume show "$1" --json | jq -e '.health == "healthy" and (.isChanging | not)'; }
+
+# read_bytes NODE...: what their daemons have read from disks.
+read_bytes() {
+    local i
+    for i; do cat "/proc/$(cluster_pid "$i")/io"; done | awk '$1 == "read_bytes:" { sum += $2 } END { printf "%.0f", sum }'
+}
+
+# goal WHAT VALUE least|most LIMIT: prints a row. A miss sets $missed, which is the benchmark's exit code.
+missed=0
+goal() {
+    printf '| %s | %.2f | at %s %s |\n' "$@"
+    # shellcheck disable=SC2034 # for the caller
+    jq -en --arg bound "$3" "if \$bound == \"least\" then $2 >= $4 else $2 <= $4 end" >/dev/null || missed=1
+}
