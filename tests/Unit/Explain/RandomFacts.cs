@@ -175,6 +175,7 @@ internal sealed class RandomFacts(int[] choices)
         Id = id, IsVoided = Among(false, false, false, true), Image = Among(null, "/data/db", "/data/d b"),
         AllocatedBytes = Among<long?>(null, 0, 1L << 40), CountsWhereWhole = Among(false, true),
         CrowdingSnapshotBytes = id == 2 ? 1L << 30 : null,
+        SlowLinkBytesPerSecond = id == 3 ? 1L << 20 : null,
         Fault = Among(0, 0, 1) == 0 ? ReplicaFault.None : (ReplicaFault)Pick(6),
     };
 
