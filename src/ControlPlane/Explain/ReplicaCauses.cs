@@ -12,20 +12,36 @@ internal static class ReplicaCauses
 
     // Root causes come first: an unreachable node also explains why its replica is not open.
     private static readonly ReplicaCause[] s_causes =
-        [NodeReplaced, NodeSilent, NotAdopted, Missing, DiskFailed, NoSpace, StoreDamaged, Wrong, Closed];
+    [
+        NodeReplaced, NodeSilent, NotAdopted, Missing, DiskFailed, NoSpace, StoreDamaged, Wrong, LinkSlow,
+        Closed,
+    ];
 
     // For an excluded replica, ExclusionCauses tells how far it has come.
     private static readonly ReplicaCause[] s_stages =
-        [MemoryLost, Learning, Stale, LinkSlow, Behind, Resyncing, Unknown];
+        [MemoryLost, Learning, Stale, Behind, Resyncing, Unknown];
 
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } = [Damaged, First];
 
     private static IEnumerable<Finding> First(VolumeSituation s) =>
         s.Phase is VolumePhase.Creating or VolumePhase.Deleting ? []
-        : s.Replicas.Select(replica => s_causes.Concat(replica.IsExcluded ? [] : s_stages)
-            .Select(cause => cause(s, replica)).FirstOrDefault(finding => finding is not null))
+        : s.Replicas.Select(replica =>
+            FirstOf(s_causes, s, replica) ?? FirstOf(replica.IsExcluded ? [] : s_stages, s, replica))
             .OfType<Finding>();
+
+    private static Finding? FirstOf(ReplicaCause[] causes, VolumeSituation s, ReplicaStanding replica)
+    {
+        foreach (ReplicaCause cause in causes)
+        {
+            if (cause(s, replica) is { } finding)
+            {
+                return finding;
+            }
+        }
+
+        return null;
+    }
 
     private static Finding? NodeReplaced(VolumeSituation s, ReplicaStanding replica)
     {
@@ -142,8 +158,8 @@ internal static class ReplicaCauses
         Bad(FindingCode.ReplicaLinkSlow, replica,
             $"{Of(s, replica)} cannot keep up: the link from node {s.AttachedNode} to node {replica.Node} " +
             $"carries only {Sizes.Format(rate)} a second for it, and the host writes more; " +
-            $"{ReplicaRemedy.Meanwhile(s, replica)}. Make that link faster, replace the replica on a node " +
-            "with a faster one, or limit the volume's bandwidth.", OperatorCommand.ShowNode(replica.Node));
+            $"{ReplicaRemedy.Meanwhile(s, replica)}. Make that link faster, move the replica to another " +
+            "node, or limit the volume's bandwidth.", OperatorCommand.ShowNode(replica.Node));
 
     private static Finding? Behind(VolumeSituation s, ReplicaStanding replica) =>
         s.Phase != VolumePhase.Serving || !replica.IsBehind ? null : Bad(FindingCode.ReplicaBehind, replica,

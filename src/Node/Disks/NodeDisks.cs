@@ -17,7 +17,7 @@ internal sealed class NodeDisks(
 
     // By the disks' names, because a writer keeps its own when the disk moves to another path.
     private readonly ConcurrentDictionary<string, Contention> _contentions = new(StringComparer.Ordinal);
-    private readonly Contention _network = new(isPaced) { IsNetwork = true };
+    private readonly Contention _network = Contention.OfNetwork(isPaced);
 
     /// <summary>The setting 'keep-free' in bytes, for a filesystem of a given size.</summary>
     public required Func<long, long> KeptFreeOfData { get; init; }

@@ -76,16 +76,30 @@ internal readonly record struct BlockSet(UInt128 Lower, UInt128 Upper)
         return taken;
     }
 
-    public IEnumerable<(int First, int End)> Runs()
-    {
-        for (BlockSet left = this; !left.IsEmpty; left = left.Without(left.FirstRun))
-        {
-            yield return (left.First, left.FirstRun.End);
-        }
-    }
+    public RunEnumerator Runs() => new(this);
 
     private static BlockSet Below(int end) => new(Ones(end), Ones(end - Half));
 
     private static UInt128 Ones(int count) =>
         count <= 0 ? 0 : UInt128.MaxValue >> (Half - Math.Min(count, Half));
+
+    /// <summary>The runs of consecutive blocks. A struct, because a table has millions of regions.</summary>
+    public struct RunEnumerator(BlockSet left)
+    {
+        public (int First, int End) Current { get; private set; }
+
+        public readonly RunEnumerator GetEnumerator() => this;
+
+        public bool MoveNext()
+        {
+            if (left.IsEmpty)
+            {
+                return false;
+            }
+
+            BlockSet run = left.FirstRun;
+            (Current, left) = ((run.First, run.End), left.Without(run));
+            return true;
+        }
+    }
 }

@@ -16,15 +16,6 @@ public sealed class Contention(bool isPaced = true)
     /// <summary>A disk is in use for this long after a host's read or write.</summary>
     internal const long InUseNs = 1_000_000_000;
 
-    // A request also loses time that no node sees: in its socket, and in a client that waits for a processor.
-    // With a factor of 2, a client on the same two processors kept half of its rate.
-    private const int PausePerLoss = 5;
-
-    // On a network, the lost time is about what the copy had of the link, so it keeps a third of that. A
-    // reader may have many MiB on their way when a pause begins, and so needs longer ones.
-    private const int NetworkPausePerLoss = 2;
-    private const long MaxNetworkPauseNs = 1_000_000_000;
-
     // Nobody sees when bytes leave the queues of a socket and of the switches.
     private const long TransferNs = 100_000_000;
 
@@ -39,13 +30,22 @@ public sealed class Contention(bool isPaced = true)
     private long _chargedUntil = long.MinValue;
     private long _pausedUntil = long.MinValue;
 
+    // A request also loses time that no node sees: in its socket, and in a client that waits for a processor.
+    // With a factor of 2, a client on the same two processors kept half of its rate.
+    private int _pausePerLoss = 5;
+    private long _maxPauseNs = MaxPauseNs;
+
+    /// <summary>
+    /// Creates one for <see cref="Network"/>. A reader may have many MiB on their way when a pause begins,
+    /// and so needs longer ones.
+    /// </summary>
+    public static Contention OfNetwork(bool isPaced = true) =>
+        new(isPaced) { _pausePerLoss = 4, _maxPauseNs = 1_000_000_000 };
+
     /// <summary>
     /// The same for the copies on the node's network, which its disks share; null for none.
     /// </summary>
     public Contention? Network { get; init; }
-
-    /// <summary>Whether this is a <see cref="Network"/>.</summary>
-    public bool IsNetwork { get; init; }
 
     /// <summary>Requests that bulk writes have delayed so far.</summary>
     internal long Delays => Volatile.Read(ref _delays);
@@ -106,10 +106,8 @@ public sealed class Contention(bool isPaced = true)
             // writes were still in flight, it was no rest.
             long from = Math.Max(now - lostNs, _chargedUntil);
             _chargedUntil = Math.Max(now, from);
-            (int perLoss, long maxNs) =
-                IsNetwork ? (NetworkPausePerLoss, MaxNetworkPauseNs) : (PausePerLoss, MaxPauseNs);
-            long until = Math.Max(from, _pausedUntil) + (1 + perLoss) * (_chargedUntil - from);
-            Volatile.Write(ref _pausedUntil, Math.Min(until, now + maxNs));
+            long until = Math.Max(from, _pausedUntil) + (1 + _pausePerLoss) * (_chargedUntil - from);
+            Volatile.Write(ref _pausedUntil, Math.Min(until, now + _maxPauseNs));
             Volatile.Write(ref _delays, _delays + 1);
         }
     }

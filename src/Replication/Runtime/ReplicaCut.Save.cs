@@ -1,6 +1,5 @@
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Snapshots;
-using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Runtime;
 
@@ -93,16 +92,7 @@ public sealed partial class ReplicaCut
         List<ByteRange> refused = [];
         foreach (ByteRange[] steps in SnapshotWriter.StepsOf(changed, SizeBytes).Chunk(StepsAtOnce))
         {
-            cancellationToken.ThrowIfCancellationRequested();
-            refused.AddRange(await UseImageAsync(image =>
-            {
-                _driver.Replica.Image.MarkShared();
-                return Array.FindAll(steps, step => !writer.TryClone(image, step));
-            }).ConfigureAwait(false));
-            if (Problem is not null)
-            {
-                throw Dropped();
-            }
+            refused.AddRange(await CloneStepsAsync(writer, steps, cancellationToken).ConfigureAwait(false));
         }
 
         return refused;
@@ -121,8 +111,7 @@ public sealed partial class ReplicaCut
                 continue; // Discarded. If that was after the cut, the overlay has the bytes.
             }
 
-            cancellationToken.ThrowIfCancellationRequested();
-            if (await UseImageAsync(image => TryClone(image, step)).ConfigureAwait(false))
+            if (await CloneStepsAsync(writer, [step], cancellationToken).ConfigureAwait(false) is [])
             {
                 refused ??= [];
             }
@@ -135,20 +124,22 @@ public sealed partial class ReplicaCut
                 refused.Add(step);
             }
 
-            if (Problem is not null)
-            {
-                throw Dropped();
-            }
-
             data = await UseImageAsync(image => image.NextData(step.EndBytes)).ConfigureAwait(false);
         }
 
         return refused;
+    }
 
-        bool TryClone(FileHandle image, ByteRange step)
+    // Returns the steps that the filesystem has refused.
+    private async Task<ByteRange[]> CloneStepsAsync(
+        SnapshotWriter writer, ByteRange[] steps, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        ByteRange[] refused = await UseImageAsync(image =>
         {
             _driver.Replica.Image.MarkShared();
-            return writer.TryClone(image, step);
-        }
+            return Array.FindAll(steps, step => !writer.TryClone(image, step));
+        }).ConfigureAwait(false);
+        return Problem is null ? refused : throw Dropped();
     }
 }

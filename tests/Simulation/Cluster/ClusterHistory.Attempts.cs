@@ -1,3 +1,4 @@
+using Ublk.Replication.Pacing;
 using Ublk.Replication.Primary;
 using Ublk.Replication.State;
 using Ublk.Tests.Simulation.World;
@@ -29,7 +30,7 @@ internal sealed partial class ClusterHistory
             RegionsAfterOutage = _isScripted ? RegionsAfterOutage : (int)(epoch % 4),
             CopyIntervalNs = CopyIntervalOf(epoch),
             RewriteStreak = _options.RewriteStreak,
-            Network = (_isScripted ? YieldsOnNetwork : epoch % 2 == 1) ? new() { IsNetwork = true } : null,
+            Network = (_isScripted ? YieldsOnNetwork : epoch % 2 == 1) ? Contention.OfNetwork() : null,
             Serving = new VolumeOptions
             {
                 WindowOperations = _options.WindowOperations,
