@@ -52,8 +52,8 @@ public readonly unsafe struct IoBuffer
     /// <summary>Address, or byte offset inside a registered-only buffer: what an entry carries.</summary>
     internal ulong Address => _address;
 
-    /// <summary>For a block of a pool, the number of its unit there; it saves the pool a search.</summary>
-    internal int Unit => (_kindAndUnit & ~PartFlag) >> KindBits;
+    /// <summary>For a block of a pool, the number of its unit there.</summary>
+    public int Unit => (_kindAndUnit & ~PartFlag) >> KindBits;
 
     /// <summary>Whether it may begin inside the pool's block that it stands for.</summary>
     internal bool IsPart => (_kindAndUnit & PartFlag) != 0;

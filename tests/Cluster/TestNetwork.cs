@@ -1,3 +1,4 @@
+using System.Globalization;
 using Ublk.Testing.Network;
 
 namespace Ublk.Tests.Cluster;
@@ -89,6 +90,19 @@ internal sealed class TestNetwork : IDisposable
     public Task LimitAsync(int node, string rate) => Qublk.ToolAsync(
         "tc", "-n", _switch.Name, "qdisc", "add", "dev", $"to{node}", "root", "tbf", "rate", rate,
         "burst", "64k", "latency", "20ms");
+
+    /// <summary>The same for what a node sends.</summary>
+    public Task LimitSendingAsync(int node, string rate) => Qublk.ToolAsync(
+        "tc", "-n", SpaceOf(node).Name, "qdisc", "add", "dev", "wire", "root", "tbf", "rate", rate,
+        "burst", "64k", "latency", "20ms");
+
+    /// <summary>The bytes that a node has sent so far.</summary>
+    public async Task<long> SentBytesAsync(int node)
+    {
+        const string Counter = "/sys/class/net/wire/statistics/tx_bytes";
+        var read = await Qublk.ToolAsync("ip", "netns", "exec", SpaceOf(node).Name, "cat", Counter);
+        return long.Parse(read.Output, CultureInfo.InvariantCulture);
+    }
 
     /// <summary>Degrades a node's link until it is restored.</summary>
     /// <param name="node">Index of the node.</param>

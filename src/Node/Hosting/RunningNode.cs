@@ -220,7 +220,8 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
             KeptFreeOfData = settings.KeepFree.BytesOf,
         };
         NodeLoops loops = isWitness ? NodeLoops.None() : await StartLoopsAsync(
-            identity with { Address = address }, lives, settings, credentials, disks, context, log);
+            identity with { Address = address }, lives, settings, credentials, disks, context, log,
+            (volume, replica, loop) => VolumePlaces.FindPeer(volume, replica, metadata, book, loop));
         var replicas = new NodeReplicas(directory, metadata, disks, loops, time);
         await replicas.StartAsync();
         loops.Open();
@@ -370,7 +371,8 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
 
     private static async Task<NodeLoops> StartLoopsAsync(
         NodeIdentity identity, NodeLives lives, NodeSettings settings, NodeCredentials credentials,
-        NodeDisks disks, NodeContext context, ILogger log)
+        NodeDisks disks, NodeContext context, ILogger log,
+        Func<VolumeId, ReplicaId, NodeLoop, ReplicaPeerOptions?> findPeer)
     {
         IPEndPoint listen = ListenPorts.At(settings.Listen, NodePorts.Sessions(identity.Address));
         try
@@ -393,6 +395,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
                     Contention = disks.First.Contention,
                     Processor = settings.Processor,
                     Polls = settings.Polling == OnOff.On,
+                    FindPeer = findPeer,
                     OnRefused = (peer, end) => PeerLog.Refused(log, peer, end.Text),
                     OnFault = context.OnFault,
                 },

@@ -25,16 +25,24 @@ internal sealed class NodeLoop
     private readonly IConnectionFactory _factory;
     private readonly TimeProvider _time;
 
-    private NodeLoop(
-        LoopThread thread, RingTransport transport, ReplicaServer replicas, NodeLoopOptions options,
-        TimeProvider time)
+    // On the loop's thread.
+    private NodeLoop(LoopThread thread, NodeLoopOptions options, TimeProvider time)
     {
         _thread = thread;
         _options = options;
         _time = time;
-        Transport = transport;
-        Replicas = replicas;
-        _factory = new ResolvingFactory(new RingConnectionFactory(transport));
+        Transport = new RingTransport(Loop, new RingTransportOptions { MaxConnections = MaxConnections });
+        Replicas = new ReplicaServer(Loop, new ReplicaServerOptions
+        {
+            Session = options.Session with { StopsWhenBlocked = true },
+            Nonce = options.Nonce,
+            LiveDirectory = options.LiveDirectory,
+            Direct = options.Direct,
+            Intents = options.Intents,
+            Contention = options.Contention,
+            FindPeer = (volume, replica) => options.FindPeer?.Invoke(volume, replica, this),
+        });
+        _factory = new ResolvingFactory(new RingConnectionFactory(Transport));
     }
 
     /// <summary>The loop.</summary>
@@ -68,21 +76,7 @@ internal sealed class NodeLoop
             time, options.OnFault);
         try
         {
-            return await thread.Loop.InvokeAsync(() =>
-            {
-                var transport = new RingTransport(
-                    thread.Loop, new RingTransportOptions { MaxConnections = MaxConnections });
-                var replicas = new ReplicaServer(thread.Loop, new ReplicaServerOptions
-                {
-                    Session = options.Session with { StopsWhenBlocked = true },
-                    Nonce = options.Nonce,
-                    LiveDirectory = options.LiveDirectory,
-                    Direct = options.Direct,
-                    Intents = options.Intents,
-                    Contention = options.Contention,
-                });
-                return new NodeLoop(thread, transport, replicas, options, time);
-            });
+            return await thread.Loop.InvokeAsync(() => new NodeLoop(thread, options, time));
         }
         catch
         {

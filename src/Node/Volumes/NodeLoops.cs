@@ -3,6 +3,7 @@ using System.Net;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Common;
 using Ublk.Replication.Pacing;
+using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire;
@@ -48,6 +49,9 @@ internal sealed record NodeLoopOptions
 
     /// <inheritdoc cref="LoopOptions.Polls"/>
     public bool Polls { get; init; }
+
+    /// <inheritdoc cref="ReplicaServerOptions.FindPeer"/>
+    public Func<VolumeId, ReplicaId, NodeLoop, ReplicaPeerOptions?>? FindPeer { get; init; }
 
     /// <summary>Called with the address and the reason when a peer is refused. Any thread.</summary>
     public required Action<string, SessionEnd> OnRefused { get; init; }

@@ -71,7 +71,19 @@ internal static class VolumePlaces
         VolumeRecord volume, ReplicaRecord replica, ClusterState state, VolumeServices host,
         NodeLoop loop) => new(
         MemberOf(replica), null,
-        state.Node(replica.Node) is { } node ? PeerOf(volume, replica, node, host, loop) : null);
+        state.Node(replica.Node) is { } node
+            ? PeerOf(volume, replica, node, host.Metadata, host.Addresses, loop) : null);
+
+    /// <summary>The same for a replica that a writer has named; null if this node does not know it.</summary>
+    public static ReplicaPeerOptions? FindPeer(
+        VolumeId id, ReplicaId number, IClusterMetadata metadata, AddressBook addresses, NodeLoop loop)
+    {
+        ClusterState state = metadata.State;
+        return state.VolumeWithId(id.ToString()) is { } volume &&
+            volume.Replicas.FirstOrDefault(one => one.Id == number.Value) is { } replica &&
+            state.Node(replica.Node) is { } node
+            ? PeerOf(volume, replica, node, metadata, addresses, loop) : null;
+    }
 
     private static ServedReplica? ServedOf(VolumeRecord volume, ReplicaRecord replica, VolumeServices host) =>
         host.Replicas.Find(new ReplicaName(volume.Id, replica.Id));
@@ -80,20 +92,21 @@ internal static class VolumePlaces
         new(new ReplicaId(replica.Id), new Incarnation(HexIds.Parse(replica.Incarnation)));
 
     private static ReplicaPeerOptions PeerOf(
-        VolumeRecord volume, ReplicaRecord replica, NodeRecord node, VolumeServices host, NodeLoop loop)
+        VolumeRecord volume, ReplicaRecord replica, NodeRecord node, IClusterMetadata metadata,
+        AddressBook addresses, NodeLoop loop)
     {
         return new()
         {
             Session = loop.Session with { Peer = new NodeId(node.Id) },
             NodeNow = () => new NodeId(NodeNow().Id),
             Factory = loop.FactoryFor(volume, node.Id),
-            EndPoint = new NodeEndPoint(host.Addresses, NodeNow),
+            EndPoint = new NodeEndPoint(addresses, NodeNow),
         };
 
         // A node that replaces this one inherits the replica, while the writer may be waiting for it.
         NodeRecord NodeNow()
         {
-            ClusterState state = host.Metadata.State;
+            ClusterState state = metadata.State;
             ReplicaRecord? now = state.Volume(volume.Name)?.Replicas
                 .FirstOrDefault(one => one.Incarnation == replica.Incarnation);
             return state.Node((now ?? replica).Node) ?? node;

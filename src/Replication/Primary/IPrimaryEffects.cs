@@ -4,12 +4,8 @@ using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Primary;
 
-/// <summary>
-/// Actions that a volume's writer requests from its driver. They run in request order and never complete from
-/// within the call. Replicas are identified by their place in the volume's list. The local replica is treated
-/// like any other, with its own session.
-/// </summary>
-public interface IPrimaryEffects
+/// <summary>Sends messages to the replicas of a volume.</summary>
+public interface IReplicaSender
 {
     /// <summary>Send a message without payload.</summary>
     /// <param name="replica">The recipient; without a session the message is dropped.</param>
@@ -24,7 +20,15 @@ public interface IPrimaryEffects
     /// <typeparam name="T">Type of the message.</typeparam>
     void Send<T>(int replica, in T message, in IoBuffer payload)
         where T : struct, IMessage<T>, allows ref struct;
+}
 
+/// <summary>
+/// Actions that a volume's writer requests from its driver. They run in request order and never complete from
+/// within the call. Replicas are identified by their place in the volume's list. The local replica is treated
+/// like any other, with its own session.
+/// </summary>
+public interface IPrimaryEffects : IReplicaSender
+{
     /// <summary>Send a message with a short payload, which is copied.</summary>
     /// <param name="replica">The recipient; without a session the message is dropped.</param>
     /// <typeparam name="T">Type of the message.</typeparam>

@@ -1,4 +1,5 @@
 using Ublk.Replication.Primary;
+using Ublk.Replication.Runtime.Relaying;
 using Ublk.Replication.State;
 using Ublk.Uring;
 using Ublk.Wire;
@@ -50,6 +51,8 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
     public bool WaitsForLocal =>
         _local?.Replica.Driver is { } driver && (driver.Holds(Memory.Host!) || driver.IsReadByHost);
 
+    internal WriteRelay Relay => Writer.Relay;
+
     private protected override bool IsQuiet => _arePeersClosed && !WaitsForLocal;
 
     /// <summary>Connects to all replicas and begins to claim the volume.</summary>
@@ -88,6 +91,7 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
             (link as PeerLink)?.OnTick();
         }
 
+        Relay.OnTick(Volume is { } volume ? volume.Replicas.Counting & volume.Replicas.InStream : default);
         StepExclusion();
         UpdateStatus();
     }
@@ -152,7 +156,10 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
 
         if (place.Peer is { } peer)
         {
-            return new PeerLink(peer, Loop, Turn, Memory, _time) { OnReachable = ConnectAll };
+            return new PeerLink(peer, Loop, Turn, Memory, _time)
+            {
+                Replica = (_options.Volume, place.Member?.Replica ?? default), OnReachable = ConnectAll,
+            };
         }
 
         return NoLink.Instance;

@@ -12,13 +12,13 @@ namespace Ublk.Replication.Runtime;
 /// </summary>
 /// <param name="driver">Is given each message again when its turn has come.</param>
 /// <param name="release">Returns the payload of a message that was sent or dropped.</param>
-internal sealed class MessageBacklogs(IPrimaryEffects driver, ReleasePayload release)
+internal sealed class MessageBacklogs(IReplicaSender driver, ReleasePayload release)
 {
     private readonly Backlog?[] _backlogs = new Backlog?[ReplicaMask.Places];
     private ReplicaMask _held;
     private long _usedAt;
 
-    private delegate void Resend(IPrimaryEffects driver, int place, MessageHead head, IoBuffer payload);
+    private delegate void Resend(IReplicaSender driver, int place, MessageHead head, IoBuffer payload);
 
     /// <summary>
     /// Whether a message must wait. A heartbeat never does: the lease depends on it, and the replica may need
@@ -26,14 +26,17 @@ internal sealed class MessageBacklogs(IPrimaryEffects driver, ReleasePayload rel
     /// </summary>
     public bool Holds(int place, MessageKind kind) => _held.Has(place) && kind != MessageKind.Heartbeat;
 
+    /// <summary>Null if the message is of another kind.</summary>
+    public static Write? AsWrite<T>(in T message) where T : struct, IMessage<T>, allows ref struct =>
+        typeof(T) == typeof(Write) ? Unsafe.As<T, Write>(ref Unsafe.AsRef(in message)) : null;
+
     /// <summary>Adds a message that must wait.</summary>
     /// <param name="payload">A share of its payload, if any; ownership passes to the backlog.</param>
     /// <typeparam name="T">Type of the message.</typeparam>
     public void Put<T>(int place, in T message, in IoBuffer payload)
         where T : struct, IMessage<T>, allows ref struct
     {
-        ulong sequence = typeof(T) == typeof(Write)
-            ? Unsafe.As<T, Write>(ref Unsafe.AsRef(in message)).Sequence.Value : 0;
+        ulong sequence = AsWrite(message)?.Sequence.Value ?? 0;
         Backlog backlog = _backlogs[place]!;
         backlog.Messages.Put(message, payload);
         backlog.Turns.Enqueue(new Turn(sequence, Send<T>));
@@ -86,7 +89,7 @@ internal sealed class MessageBacklogs(IPrimaryEffects driver, ReleasePayload rel
         }
     }
 
-    private static void Send<T>(IPrimaryEffects driver, int place, MessageHead head, IoBuffer payload)
+    private static void Send<T>(IReplicaSender driver, int place, MessageHead head, IoBuffer payload)
         where T : struct, IMessage<T>, allows ref struct
     {
         if (payload.LengthBytes > 0)

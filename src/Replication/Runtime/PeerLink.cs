@@ -68,6 +68,12 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     /// <summary>The state of the connection. Any thread.</summary>
     public PeerSnapshot Snapshot => _connector.Snapshot;
 
+    /// <summary>The replica at its other end.</summary>
+    public required (VolumeId Volume, ReplicaId Id) Replica { get; init; }
+
+    /// <inheritdoc cref="LinkSampler.LimitAt"/>
+    public long? FullBytesPerSecond => _watch?.LimitAt(_loop.NowNs);
+
     /// <inheritdoc cref="VolumePlaceStatus.SlowLinkBytesPerSecond"/>
     public long? SlowBytesPerSecond =>
         _loop.NowNs - _slow?.At < RemembersSlowNs ? _slow?.BytesPerSecond : null;
@@ -149,7 +155,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     {
         if (IsOpen)
         {
-            if (reason == CloseReason.Overloaded && _watch?.LimitAt(_loop.NowNs) is { } limit)
+            if (reason == CloseReason.Overloaded && FullBytesPerSecond is { } limit)
             {
                 _slow = (limit, _loop.NowNs);
             }

@@ -1,5 +1,6 @@
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Snapshots;
+using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Runtime;
 

@@ -1,5 +1,7 @@
+using System.Diagnostics.CodeAnalysis;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Replication.Pacing;
+using Ublk.Replication.Runtime.Relaying;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
@@ -8,8 +10,8 @@ using Ublk.Wire.Sessions;
 namespace Ublk.Replication.Runtime;
 
 /// <summary>
-/// One connection from another node. Its first message selects a replica, to which it then stays bound. Used
-/// on the loop's thread.
+/// One connection from another node: a writer's, or that of a peer that passes payloads on. Its first message
+/// selects a replica, to which it then stays bound. Used on the loop's thread.
 /// </summary>
 internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSession
 {
@@ -18,7 +20,11 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
     private IncomingBulk? _bulk;
     private Epoch _epoch;
     private ServedReplica? _replica;
+    private RelayInbox? _inbox;
+    private RelayOutbox? _outbox;
     private int _number;
+    private bool _isRelay;
+    private bool _hasLeft;
     private bool _isReceiving;
 
     /// <summary>Creates the peer; nothing is sent until the session runs.</summary>
@@ -32,13 +38,36 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         Session = new Session(connection, options, this, this);
     }
 
-    /// <summary>The session.</summary>
-    public Session Session { get; }
-
     /// <summary>The selected replica; null before the first message.</summary>
     public ServedReplica? Replica => _replica;
 
+    private Session Session { get; }
+
     private ulong Applied => _replica!.Replica.Driver!.Machine.Applied;
+
+    /// <summary>Runs the session. Afterwards, nothing of it holds the replica's memory.</summary>
+    public async Task<SessionEnd> RunAsync()
+    {
+        SessionEnd end = await Session.RunAsync().ConfigureAwait(false);
+        if (_outbox is { } outbox)
+        {
+            await outbox.Closed.ConfigureAwait(false);
+        }
+
+        return end;
+    }
+
+    public void OnTick(long now)
+    {
+        Session.OnTick(now);
+        _outbox?.OnTick();
+    }
+
+    public void Close(CloseReason reason, string text)
+    {
+        Session.Close(reason, text);
+        Leave();
+    }
 
     void IReplicaSession.Answer<T>(in T message)
     {
@@ -59,7 +88,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
     void IReplicaSession.End(CloseReason reason, string text)
     {
         _number = 0;
-        Session.Close(reason, text);
+        Close(reason, text);
     }
 
     void ISessionHandler.OnOpened(Session session) => _onOpened();
@@ -71,15 +100,28 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
             return;
         }
 
+        if (_isRelay)
+        {
+            OnRelayed(head, payload);
+            return;
+        }
+
         EventDispatcher turn = _replica!.Turn;
         turn.Begin();
         _isReceiving = true;
-        if (head.Kind == MessageKind.Write && Has(SessionFeatures.Congestion))
+        switch (head.Kind)
         {
-            _bulk!.OnWrite(head.Read<Write>().Sequence.Value, head.PayloadBytes, Applied);
+            case MessageKind.Relay:
+                _outbox!.OnRelay(head.Read<Relay>());
+                break;
+            case MessageKind.WriteHead:
+                OnWriteHead(head.Read<WriteHead>().Write);
+                break;
+            default:
+                Deliver(head, payload);
+                break;
         }
 
-        _replica.Replica.Driver!.OnMessage(_number, head, payload);
         turn.End();
         _isReceiving = false;
     }
@@ -91,13 +133,16 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
             return;
         }
 
-        _bulk!.End();
-        _replica.SessionCount--;
         _replica.Turn.Begin();
-        _replica.Replica.Driver?.OnSessionEnded(_number);
+        Leave();
+        if (!_isRelay)
+        {
+            _replica.Replica.Driver?.OnSessionEnded(_number);
 
-        // The writer saw the replica fail a request.
-        _replica.Replica.MustReopen |= end is { Cause: SessionEndCause.Peer, Reason: CloseReason.Failed };
+            // The writer saw the replica fail a request.
+            _replica.Replica.MustReopen |= end is { Cause: SessionEndCause.Peer, Reason: CloseReason.Failed };
+        }
+
         _replica.Turn.End();
     }
 
@@ -123,6 +168,67 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
 
     void ISessionMemory.Return(in IoBuffer buffer) => _replica!.Memory.Return(buffer);
 
+    private void Deliver(scoped in MessageHead head, in IoBuffer payload)
+    {
+        if (head.Kind == MessageKind.Write)
+        {
+            Write write = head.Read<Write>();
+            _inbox!.OnWrite(write.Sequence);
+            _outbox!.OnWrite(write, payload);
+            if (Has(SessionFeatures.Congestion))
+            {
+                _bulk!.OnWrite(write.Sequence.Value, head.PayloadBytes, Applied);
+            }
+        }
+
+        _replica!.Replica.Driver!.OnMessage(_number, head, payload);
+    }
+
+    // The replica sees the message that the writer would have sent without the relay.
+    private void OnWriteHead(in Write write)
+    {
+        if (!_inbox!.TryTake(write, out IoBuffer payload))
+        {
+            Close(CloseReason.ProtocolError, $"no peer has passed on operation {write.Sequence}");
+            _replica!.Replica.Driver!.OnSessionEnded(_number);
+            return;
+        }
+
+        Span<byte> head = stackalloc byte[MessageLimits.MaxHeadBytes];
+        Deliver(MessageParser.Parse(head[..MessageWriter.Write(write, head)]), payload);
+    }
+
+    private void OnRelayed(scoped in MessageHead head, in IoBuffer payload)
+    {
+        bool isWrite = head.Kind == MessageKind.Write;
+        if (payload.LengthBytes > 0 &&
+            !(isWrite && _replica!.Inbox?.TryKeep(head.Read<Write>(), payload) == true))
+        {
+            _replica!.Memory.Return(payload);
+        }
+
+        if (!isWrite && head.Kind != MessageKind.Relay)
+        {
+            Close(CloseReason.ProtocolError, $"a peer may not pass on {head.Kind}");
+        }
+    }
+
+    // However the session ends: one that this side has closed does not call OnEnded.
+    private void Leave()
+    {
+        if (_replica is null || _hasLeft)
+        {
+            return;
+        }
+
+        _hasLeft = true;
+        _replica.SessionCount--;
+        _replica.Inbox = _replica.Inbox == _inbox ? null : _replica.Inbox;
+        _bulk?.End();
+        _inbox?.Clear();
+        _outbox?.CloseLink();
+    }
+
     private bool Has(SessionFeatures feature) => (Session.Features & (ulong)feature) != 0;
 
     // Before the reply, so that the writer pauses before that lets it send more. An older writer would slow
@@ -144,6 +250,13 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
 
     private bool TryOpen(scoped in MessageHead head)
     {
+        if (head.Kind == MessageKind.Relay)
+        {
+            Relay relay = head.Read<Relay>();
+            _isRelay = true;
+            return TrySelect(relay.Volume, relay.Replica);
+        }
+
         if (head.Kind != MessageKind.OpenSession)
         {
             Session.Close(CloseReason.ProtocolError, ReplicaServer.MustOpen);
@@ -159,21 +272,35 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
             return false;
         }
 
-        ServedReplica? found = _server.Find(open.Volume, open.Replica);
-        if (found is not { Replica.Driver: { IsStopped: false } driver })
+        if (!TrySelect(open.Volume, open.Replica))
+        {
+            return false;
+        }
+
+        _bulk = new IncomingBulk(_replica.Contention);
+        _epoch = open.Epoch;
+        _outbox = _server.OutboxOf(_replica);
+        _inbox = new RelayInbox(Session, _epoch, _replica.Memory);
+        _replica.Inbox = open.Role == SessionRole.Writer ? _inbox : _replica.Inbox;
+        _number = _replica.Replica.Driver!.Open(this);
+        return true;
+    }
+
+    [MemberNotNullWhen(true, nameof(_replica))]
+    private bool TrySelect(VolumeId volume, ReplicaId replica)
+    {
+        ServedReplica? found = _server.Find(volume, replica);
+        if (found is not { Replica.Driver.IsStopped: false })
         {
             Session.Close(
                 CloseReason.UnknownReplica,
-                found is null ? $"its node has not loaded replica {open.Replica} yet, or has removed it"
+                found is null ? $"its node has not loaded replica {replica} yet, or has removed it"
                     : $"its node cannot use the replica's files: {found.Problem ?? "they are being opened"}");
             return false;
         }
 
         _replica = found;
-        _bulk = new IncomingBulk(found.Contention);
-        _epoch = open.Epoch;
         _replica.SessionCount++;
-        _number = driver.Open(this);
         return true;
     }
 

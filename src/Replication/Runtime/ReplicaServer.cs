@@ -1,5 +1,6 @@
 using Microsoft.AspNetCore.Connections;
 using Ublk.Replication.Pacing;
+using Ublk.Replication.Runtime.Relaying;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
@@ -31,6 +32,12 @@ public sealed record ReplicaServerOptions
 
     /// <summary>Buffer bytes per replica for incoming writes; at least one maximum payload.</summary>
     public long IncomingBytes { get; init; } = 16L << 20;
+
+    /// <summary>
+    /// Tells how to reach a replica on another node, to pass payloads on to it. It is called on the loop, and
+    /// returns null for an unknown replica.
+    /// </summary>
+    public Func<VolumeId, ReplicaId, ReplicaPeerOptions?>? FindPeer { get; init; }
 
     /// <summary>The interval of the timer that checks timeouts.</summary>
     public TimeSpan Tick { get; init; } = TimeSpan.FromMilliseconds(50);
@@ -163,15 +170,17 @@ public sealed class ReplicaServer : ISessionHost
     internal ServedReplica? Find(VolumeId volume, ReplicaId replica) => _replicas.Find(
         served => served.Identity is { } known && known.Volume == volume && known.Replica == replica);
 
+    internal RelayOutbox OutboxOf(ServedReplica replica) => new(_loop, replica, _options.FindPeer);
+
     private Task<SessionEnd> Begin(ConnectionContext connection, Action onOpened)
     {
         var peer = new ReplicaPeer(this, connection, _options.Session, onOpened);
-        Task<SessionEnd> run = peer.Session.RunAsync();
+        Task<SessionEnd> run = peer.RunAsync();
         _peers.Add((peer, run));
         KeepTicking();
         if (_isStopping)
         {
-            peer.Session.Close(CloseReason.Shutdown, "the node is stopping");
+            peer.Close(CloseReason.Shutdown, "the node is stopping");
         }
 
         return run;
@@ -188,7 +197,7 @@ public sealed class ReplicaServer : ISessionHost
         _replicas.Remove(replica);
         List<(ReplicaPeer Peer, Task Run)> peers = _peers.FindAll(peer => peer.Peer.Replica == replica);
         peers.ForEach(peer =>
-            peer.Peer.Session.Close(CloseReason.UnknownReplica, "the replica is not on this node any more"));
+            peer.Peer.Close(CloseReason.UnknownReplica, "the replica is not on this node any more"));
         Task closed = replica.Close("it was removed", isRemoved: true);
         return Task.WhenAll([closed, .. peers.ConvertAll(peer => peer.Run)]);
     }
@@ -198,7 +207,7 @@ public sealed class ReplicaServer : ISessionHost
         _isStopping = true;
         foreach ((ReplicaPeer peer, _) in _peers)
         {
-            peer.Session.Close(CloseReason.Shutdown, "the node is stopping");
+            peer.Close(CloseReason.Shutdown, "the node is stopping");
         }
 
         return Task.WhenAll(_peers.ConvertAll(peer => peer.Run));
@@ -210,7 +219,7 @@ public sealed class ReplicaServer : ISessionHost
         _peers.RemoveAll(peer => peer.Run.IsCompleted);
         foreach ((ReplicaPeer peer, _) in _peers)
         {
-            peer.Session.OnTick(now);
+            peer.OnTick(now);
         }
 
         KeepTicking();

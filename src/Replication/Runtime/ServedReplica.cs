@@ -1,5 +1,6 @@
 using Ublk.Replication.Meters;
 using Ublk.Replication.Pacing;
+using Ublk.Replication.Runtime.Relaying;
 using Ublk.Replication.Snapshots;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -170,6 +171,9 @@ public sealed class ServedReplica : IReplicaOwner
 
     /// <summary>Sessions of other nodes.</summary>
     internal int SessionCount { get; set; }
+
+    /// <summary>That of the newest session of a writer on another node; null if that has ended.</summary>
+    internal RelayInbox? Inbox { get; set; }
 
     internal LocalReplica Replica { get; }
 

@@ -1,4 +1,5 @@
 using Ublk.Replication.Primary;
+using Ublk.Replication.Runtime.Relaying;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -50,6 +51,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         _home = home;
         _payloads = new PayloadHolder(memory);
         _backlogs = new MessageBacklogs(this, memory.Return);
+        Relay = new WriteRelay(loop, links, memory);
         _alarm = new LoopTimer(OnAlarm);
         _peersFirst = new PeersFirst(loop, turn, links);
         if (local is not null)
@@ -57,6 +59,9 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
             local.Reader = this;
         }
     }
+
+    /// <summary>Every message goes through it.</summary>
+    public WriteRelay Relay { get; }
 
     /// <summary>What the window grows from; null if it never does.</summary>
     public BacklogBudget? Budget { get; init; }
@@ -171,6 +176,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <summary>Ends all sessions: the next attempt begins with new ones.</summary>
     public void CloseAll(CloseReason reason, string text)
     {
+        Relay.End();
         foreach (IReplicaLink link in _links)
         {
             link.Close(reason, text);
@@ -250,6 +256,11 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <param name="payload">Its payload, if any; ownership passes to the writer.</param>
     public void OnMessage(int place, scoped in MessageHead head, in IoBuffer payload)
     {
+        if (Relay.TryTake(place, head))
+        {
+            return;
+        }
+
         if (head.Kind == MessageKind.Congested)
         {
             _home.OnCongested(head.Read<Congested>().PauseNs);
@@ -262,6 +273,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <summary>A session has ended.</summary>
     public void OnSessionEnded(int place)
     {
+        Relay.Leave(place);
         Primary.OnSessionEnded(place, Now);
         _backlogs.Drop(place);
         _home.OnSessionEnded(place);
@@ -346,7 +358,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     void IHostReader.OnHostReadEnded(ulong read, int lengthBytes, int result) =>
         Primary.OnLocalReadEnded(read, result, lengthBytes, Now);
 
-    void IPrimaryEffects.Send<T>(int replica, in T message)
+    void IReplicaSender.Send<T>(int replica, in T message)
     {
         if (_links[replica].IsOpen)
         {
@@ -354,7 +366,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         }
     }
 
-    void IPrimaryEffects.Send<T>(int replica, in T message, in IoBuffer payload)
+    void IReplicaSender.Send<T>(int replica, in T message, in IoBuffer payload)
     {
         if (_links[replica].IsOpen)
         {
@@ -378,13 +390,9 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         {
             _backlogs.Put(place, message, payload);
         }
-        else if (payload.LengthBytes > 0)
-        {
-            _links[place].Send(message, payload);
-        }
         else
         {
-            _links[place].Send(message);
+            Relay.Send(place, message, payload);
         }
     }
 
@@ -404,6 +412,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     void IPrimaryEffects.Close(int replica, CloseReason reason, string text)
     {
         _home.OnClosing(replica, reason, text);
+        Relay.Leave(replica);
         _links[replica].Close(reason, text);
     }
 

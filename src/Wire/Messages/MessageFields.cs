@@ -22,6 +22,9 @@ public static class MessageFields
             case MessageKind.Sync: Put<Sync, TSink>(head, ref fields); break;
             case MessageKind.Synced: Put<Synced, TSink>(head, ref fields); break;
             case MessageKind.Congested: Put<Congested, TSink>(head, ref fields); break;
+            case MessageKind.Relay: Put<Relay, TSink>(head, ref fields); break;
+            case MessageKind.Relayed: Put<Relayed, TSink>(head, ref fields); break;
+            case MessageKind.WriteHead: Put<WriteHead, TSink>(head, ref fields); break;
             case MessageKind.Heartbeat: Put<Heartbeat, TSink>(head, ref fields); break;
             case MessageKind.Grant: Put<Grant, TSink>(head, ref fields); break;
             case MessageKind.Release: Put<Release, TSink>(head, ref fields); break;

@@ -14,7 +14,8 @@ public static class ProtocolVersion
 
     /// <summary>All optional features that this program supports.</summary>
     public static SessionFeatures Features =>
-        SessionFeatures.All | SessionFeatures.Holes | SessionFeatures.Outage | SessionFeatures.Changes;
+        SessionFeatures.All | SessionFeatures.Holes | SessionFeatures.Outage | SessionFeatures.Changes |
+        SessionFeatures.Relay;
 }
 
 /// <summary>The first field of every message. Numbers are grouped by tens and never used again.</summary>
@@ -46,6 +47,12 @@ public enum MessageKind : byte
     Synced = 15,
     /// <summary><see cref="Messages.Congested"/></summary>
     Congested = 16,
+    /// <summary><see cref="Messages.Relay"/></summary>
+    Relay = 17,
+    /// <summary><see cref="Messages.Relayed"/></summary>
+    Relayed = 18,
+    /// <summary><see cref="Messages.WriteHead"/></summary>
+    WriteHead = 19,
 
     /// <summary><see cref="Messages.Heartbeat"/></summary>
     Heartbeat = 20,

@@ -71,6 +71,9 @@ public sealed class MessageParser
             case MessageKind.Sync: Read<Sync>(ref fields, count); break;
             case MessageKind.Synced: Read<Synced>(ref fields, count); break;
             case MessageKind.Congested: Read<Congested>(ref fields, count); break;
+            case MessageKind.Relay: Read<Relay>(ref fields, count); break;
+            case MessageKind.Relayed: Read<Relayed>(ref fields, count); break;
+            case MessageKind.WriteHead: Read<WriteHead>(ref fields, count); break;
             case MessageKind.DigestsRequest: Read<DigestsRequest>(ref fields, count); break;
             case MessageKind.Digests: Read<Digests>(ref fields, count); break;
             case MessageKind.CopyRequest: Read<CopyRequest>(ref fields, count); break;

@@ -149,6 +149,8 @@ public enum SessionFeatures : ulong
     /// The replica understands <see cref="ChangesRequest"/> and <see cref="ChangedBlocks"/>.
     /// </summary>
     Changes = 32,
+    /// <summary>The replica understands <see cref="Messages.Relay"/> and <see cref="WriteHead"/>.</summary>
+    Relay = 64,
     /// <summary>
     /// All features of release 0.3. Callers compile this value in, so it cannot grow;
     /// <see cref="ProtocolVersion.Features"/> also has the later ones.

@@ -25,7 +25,7 @@ public readonly record struct Write(
     /// <summary>Length of the payload.</summary>
     public int PayloadBytes => Operation == Mutation.Write ? LengthBytes : 0;
 
-    private bool IsConsistent =>
+    internal bool IsConsistent =>
         OffsetBytes + LengthBytes <= MessageLimits.MaxVolumeBytes &&
         (Operation == Mutation.Write ? LengthBytes <= MessageLimits.MaxPayloadBytes : Crc32C == 0) &&
         (Operation == Mutation.WriteZeroes || (Flags & MutationFlags.NoUnmap) == MutationFlags.None);
@@ -36,10 +36,7 @@ public readonly record struct Write(
 
     static Write IMessage<Write>.Decode(scoped ref FieldReader fields)
     {
-        var message = new Write(
-            fields.Epoch(), fields.Sequence(), fields.Mutation(), (MutationFlags)fields.OneOf(0, 3),
-            fields.Offset(), (int)fields.Length(MessageLimits.MaxMutationBytes), fields.UInt32(),
-            fields.Sequence(), fields.View());
+        Write message = DecodeHead(ref fields);
         int payloadBytes = fields.Payload();
         fields.Require(payloadBytes == message.PayloadBytes && message.IsConsistent);
         return message;
@@ -48,6 +45,18 @@ public readonly record struct Write(
     static void IMessage<Write>.Encode<TSink>(in Write message, ref TSink fields)
     {
         FieldWriter.Require(message.IsConsistent);
+        EncodeHead(message, ref fields);
+        fields.Payload(message.PayloadBytes);
+    }
+
+    internal static Write DecodeHead(scoped ref FieldReader fields) => new(
+        fields.Epoch(), fields.Sequence(), fields.Mutation(), (MutationFlags)fields.OneOf(0, 3),
+        fields.Offset(), (int)fields.Length(MessageLimits.MaxMutationBytes), fields.UInt32(),
+        fields.Sequence(), fields.View());
+
+    internal static void EncodeHead<TSink>(in Write message, ref TSink fields)
+        where TSink : struct, IFieldSink, allows ref struct
+    {
         fields.Put(message.Epoch);
         fields.Put(message.Sequence);
         fields.Put(message.Operation);
@@ -58,7 +67,6 @@ public readonly record struct Write(
         fields.Checksum(message.Crc32C);
         fields.Put(message.Committed);
         fields.Put(message.View);
-        fields.Payload(message.PayloadBytes);
     }
 }
 

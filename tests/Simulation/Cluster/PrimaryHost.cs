@@ -199,7 +199,7 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
         }
     }
 
-    void IPrimaryEffects.Send<T>(int replica, in T message)
+    void IReplicaSender.Send<T>(int replica, in T message)
     {
         if (TryHold(replica, message, []))
         {
@@ -212,7 +212,7 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
         OpenTo(replica)?.Send(message);
     }
 
-    void IPrimaryEffects.Send<T>(int replica, in T message, in IoBuffer payload)
+    void IReplicaSender.Send<T>(int replica, in T message, in IoBuffer payload)
     {
         if (TryHold(replica, message, payload.LengthBytes > 0 ? payload.Span : []))
         {

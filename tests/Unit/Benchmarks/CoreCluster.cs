@@ -109,9 +109,9 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
     public void OnBlockCompleted(ulong token, BlockStatus status) =>
         CompletedCount += status == BlockStatus.Ok ? 1 : 0;
 
-    void IPrimaryEffects.Send<T>(int replica, in T message) => Post(true, replica, message, default);
+    void IReplicaSender.Send<T>(int replica, in T message) => Post(true, replica, message, default);
 
-    void IPrimaryEffects.Send<T>(int replica, in T message, in IoBuffer payload) =>
+    void IReplicaSender.Send<T>(int replica, in T message, in IoBuffer payload) =>
         Post(true, replica, message, payload);
 
     void IPrimaryEffects.SendBytes<T>(int replica, in T message, ReadOnlySpan<byte> payload) =>

@@ -71,6 +71,11 @@ internal static class GoldenSamples
         Sample.Of("Sync", new Sync(s_epoch, new Sequence(131_081))),
         Sample.Of("Synced", new Synced(s_epoch, new Sequence(131_082))),
         Sample.Of("Congested", new Congested(s_epoch, 1_500_000)),
+        Sample.Of("Relay", new Relay(s_epoch, new VolumeId(0x0123_4567), new ReplicaId(3))),
+        Sample.Of("Relayed", new Relayed(s_epoch, new Sequence(131_083))),
+        Sample.Of("WriteHead", new WriteHead(new Write(
+            s_epoch, new Sequence(131_083), Mutation.Write, MutationFlags.None, 0, 1 << 20, 0xe306_9283,
+            new Sequence(131_000), new View(3)))),
     ];
 
     private static Sample[] LeaseSamples() =>

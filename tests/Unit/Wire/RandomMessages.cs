@@ -23,6 +23,9 @@ internal sealed class RandomMessages(int seed)
         MessageKind.Sync => Check(new Sync(Epoch(), Sequence())),
         MessageKind.Synced => Check(new Synced(Epoch(), Sequence())),
         MessageKind.Congested => Check(new Congested(Epoch(), (uint)Sequence().Value)),
+        MessageKind.Relay => Check(new Relay(Epoch(), new VolumeId(Bits()), new ReplicaId(Checksum()))),
+        MessageKind.Relayed => Check(new Relayed(Epoch(), Sequence())),
+        MessageKind.WriteHead => Check(new WriteHead(NextWrite(Mutation.Write))),
         MessageKind.Heartbeat => Check(
             new Heartbeat(Epoch(), Number(long.MaxValue), Lease(), Sequence(), Sequence())),
         MessageKind.Grant => Check(
@@ -190,14 +193,18 @@ internal sealed class RandomMessages(int seed)
 
     private Sample NextWrite()
     {
-        Mutation operation = OneOf<Mutation>();
+        Write message = NextWrite(OneOf<Mutation>());
+        return Check(message, message.PayloadBytes);
+    }
+
+    private Write NextWrite(Mutation operation)
+    {
         bool isWrite = operation == Mutation.Write;
         int length = (int)Length(isWrite ? MessageLimits.MaxPayloadBytes : MessageLimits.MaxMutationBytes);
         var flags = (MutationFlags)_random.Next(operation == Mutation.WriteZeroes ? 4 : 2);
-        var message = new Write(
+        return new Write(
             Epoch(), Sequence(), operation, flags, Offset(length, 512), length, isWrite ? Checksum() : 0,
             Sequence(), new View((ulong)Number(1L << 40)));
-        return Check(message, message.PayloadBytes);
     }
 
     private Flushed NextFlushed()

@@ -170,7 +170,11 @@ public sealed class WireDecodeTests
             one => one.IsGenericType && one.GetGenericTypeDefinition() == typeof(IMessage<>)));
 
     // The required fields; the others are derived from them.
-    private static IEnumerable<string> Fields(Type message) => message
+    private static IEnumerable<string> Fields(Type message) => message == typeof(WriteHead)
+        ? Fields(typeof(Write)).Except([FieldName.Of(nameof(Write.PayloadBytes))], StringComparer.Ordinal)
+        : PropertiesOf(message);
+
+    private static IEnumerable<string> PropertiesOf(Type message) => message
         .GetProperties(BindingFlags.Instance | BindingFlags.Public)
         .Where(property => property.CanWrite || property.Name == nameof(ReadReply.PayloadBytes))
         .Select(property => FieldName.Of(property.Name));

@@ -19,7 +19,7 @@ public sealed class BrokenConnectionTests(ITestOutputHelper output)
         int faults = Thoroughness.Of(few, all);
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "network namespaces need root");
         using var net = new NetworkNamespaces(peers: 2);
-        using Relay one = new(net, 1), two = new(net, 2);
+        using FaultyProxy one = new(net, 1), two = new(net, 2);
         using var world = new PeerVolume([one, two], hasTls: hasTls);
         world.Attach();
         world.UntilInSync();
@@ -50,7 +50,7 @@ public sealed class BrokenConnectionTests(ITestOutputHelper output)
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "network namespaces need root");
         using var net = new NetworkNamespaces(peers: 2);
-        using Relay one = new(net, 1) { OnlyResets = true }, two = new(net, 2);
+        using FaultyProxy one = new(net, 1) { OnlyResets = true }, two = new(net, 2);
         using var world = new PeerVolume([one, two]);
         world.Attach();
         world.UntilInSync();

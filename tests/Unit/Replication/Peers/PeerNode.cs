@@ -69,14 +69,7 @@ internal sealed class PeerNode
             return;
         }
 
-        IConnectionFactory factory = net.FromHost(new RingConnectionFactory(world.Transport));
-        Place = new VolumePlace(member, null, new ReplicaPeerOptions
-        {
-            Session = world.SessionOf(1, isAsked: false) with { Peer = new NodeId(node) },
-            Factory = world.Authority is null ? factory
-                : new TlsConnectionFactory(factory, world.TlsOf(1), TimeProvider.System),
-            EndPoint = net.Address,
-        });
+        Place = new VolumePlace(member, null, AsPeerOf(1));
     }
 
     public string Image { get; }
@@ -92,6 +85,9 @@ internal sealed class PeerNode
     /// <summary>Its certificate; null without TLS.</summary>
     public SslStreamCertificateContext? Certificate { get; }
 
+    /// <summary>The nodes that it passes payloads on to.</summary>
+    public List<PeerNode> Reaches { get; } = [];
+
     public List<string> Refusals { get; } = [];
 
     /// <summary>Exceptions from sessions; must stay empty.</summary>
@@ -99,6 +95,18 @@ internal sealed class PeerNode
 
     /// <summary>Operations of the stream that its image was given since it was opened.</summary>
     public long OperationCount => Served.Replica.Driver?.OperationCount ?? 0;
+
+    private ReplicaPeerOptions AsPeerOf(uint caller)
+    {
+        IConnectionFactory factory = _net!.FromHost(new RingConnectionFactory(_world.Transport));
+        return new ReplicaPeerOptions
+        {
+            Session = _world.SessionOf(caller, isAsked: false) with { Peer = new NodeId(_node) },
+            Factory = _world.Authority is null ? factory
+                : new TlsConnectionFactory(factory, _world.TlsOf(caller), TimeProvider.System),
+            EndPoint = _net.Address,
+        };
+    }
 
     private async Task AcceptAsync(IConnectionListener listener)
     {
@@ -158,6 +166,7 @@ internal sealed class PeerNode
             LiveDirectory = _liveDirectory,
             IncomingBytes = _world.IncomingBytes,
             Contention = Contention,
+            FindPeer = (_, replica) => Reaches.Find(other => other._node == replica.Value)?.AsPeerOf(_node),
             Tick = TimeSpan.FromMilliseconds(10),
         });
         Served = _server.Add(Image);

@@ -36,6 +36,28 @@ public sealed class ReplicaServerTests : IDisposable
         Assert.Equal(CloseReason.UnknownReplica, peer.End().Reason);
     }
 
+    [Fact]
+    public void AHeadWhosePayloadNobodyHasPassedOnIsRefused()
+    {
+        using var peer = new RawPeer(_world);
+        peer.Say(OpenOf(replica: Node));
+        peer.Say(new WriteHead(new Write(
+            new Epoch(1), new Sequence(1), Mutation.Write, MutationFlags.None, 0, 4096, 0, default,
+            default)));
+        Assert.Equal(CloseReason.ProtocolError, peer.End().Reason);
+        Assert.Equal(0, _world.Nodes[0].Served.SessionCount);
+    }
+
+    [Fact]
+    public void APeerThatPassesPayloadsOnMayAskNothing()
+    {
+        using var peer = new RawPeer(_world);
+        peer.Say(new Relay(new Epoch(1), PeerNode.Volume, new ReplicaId(Node)));
+        peer.Say(OpenOf(replica: Node));
+        Assert.Equal(CloseReason.ProtocolError, peer.End().Reason);
+        Assert.Empty(peer.Heard);
+    }
+
     // Otherwise its files would be locked and written after their removal.
     [Fact]
     public void ClosingAReplicaWaitsUntilItsReopeningIsOver()

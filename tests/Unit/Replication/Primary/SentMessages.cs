@@ -28,9 +28,9 @@ internal sealed class SentMessages : IPrimaryEffects
         return taken;
     }
 
-    void IPrimaryEffects.Send<T>(int replica, in T message) => Add(replica, message, []);
+    void IReplicaSender.Send<T>(int replica, in T message) => Add(replica, message, []);
 
-    void IPrimaryEffects.Send<T>(int replica, in T message, in IoBuffer payload) =>
+    void IReplicaSender.Send<T>(int replica, in T message, in IoBuffer payload) =>
         Add(replica, message, payload.Span);
 
     void IPrimaryEffects.SendBytes<T>(int replica, in T message, ReadOnlySpan<byte> payload) =>

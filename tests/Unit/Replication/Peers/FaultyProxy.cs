@@ -23,7 +23,7 @@ internal enum WireFault
 /// The only path between a host and one peer. Accepts connections in its own network namespace and forwards
 /// them to the peer; after a random number of bytes it injects a fault.
 /// </summary>
-internal sealed class Relay : IPeerNet, IDisposable
+internal sealed class FaultyProxy : IPeerNet, IDisposable
 {
     private const int Port = 7000;
 
@@ -36,7 +36,7 @@ internal sealed class Relay : IPeerNet, IDisposable
     private readonly HashSet<Socket> _open = [];
     private bool _isDisposed;
 
-    public Relay(NetworkNamespaces net, int peer)
+    public FaultyProxy(NetworkNamespaces net, int peer)
     {
         _net = net;
         _peer = peer;

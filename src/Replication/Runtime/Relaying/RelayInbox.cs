@@ -1,0 +1,67 @@
+using Ublk.Uring;
+using Ublk.Wire.Ids;
+using Ublk.Wire.Messages;
+using Ublk.Wire.Sessions;
+
+namespace Ublk.Replication.Runtime.Relaying;
+
+/// <summary>
+/// The payloads that a peer has passed on to a replica, until the writer sends their operations. The replica
+/// never acts on a peer's word: order and checksums come from the writer. Used on the loop's thread.
+/// </summary>
+/// <param name="writer">The writer's session.</param>
+internal sealed class RelayInbox(Session writer, Epoch epoch, VolumeMemory memory)
+{
+    private readonly Queue<(Sequence Sequence, IoBuffer Payload)> _payloads = new();
+    private readonly RelayQuota _quota = new(memory.Incoming!);
+    private Sequence _last;
+
+    /// <summary>Tells the writer of a payload, and takes ownership of it; false if it is of no use.</summary>
+    public bool TryKeep(in Write write, in IoBuffer payload)
+    {
+        bool isKept = write.Epoch == epoch && write.Sequence > _last && _quota.TryAdd(payload);
+        if (isKept)
+        {
+            _last = write.Sequence;
+            _payloads.Enqueue((write.Sequence, payload));
+        }
+
+        writer.Send(new Relayed(epoch, isKept ? write.Sequence : Sequence.None));
+        writer.Flush();
+        return isKept;
+    }
+
+    /// <summary>The writer has sent an operation with its payload.</summary>
+    public void OnWrite(Sequence sequence)
+    {
+        _last = sequence > _last ? sequence : _last;
+        DropThrough(sequence.Value);
+    }
+
+    /// <summary>Passes the payload of a write to the caller; false if it is not here.</summary>
+    public bool TryTake(in Write write, out IoBuffer payload)
+    {
+        DropThrough(write.Sequence.Value - 1);
+        bool isHere = _payloads.TryPeek(out (Sequence Sequence, IoBuffer Payload) first) &&
+            first.Sequence == write.Sequence && first.Payload.LengthBytes == write.LengthBytes;
+        payload = isHere ? Dequeue() : default;
+        return isHere;
+    }
+
+    public void Clear() => DropThrough(ulong.MaxValue);
+
+    private void DropThrough(ulong sequence)
+    {
+        while (_payloads.Count > 0 && _payloads.Peek().Sequence.Value <= sequence)
+        {
+            memory.Return(Dequeue());
+        }
+    }
+
+    private IoBuffer Dequeue()
+    {
+        IoBuffer payload = _payloads.Dequeue().Payload;
+        _quota.Remove(payload);
+        return payload;
+    }
+}

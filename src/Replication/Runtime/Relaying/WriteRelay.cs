@@ -1,0 +1,303 @@
+using System.Diagnostics.CodeAnalysis;
+using Ublk.Replication.Primary;
+using Ublk.Replication.State;
+using Ublk.Uring;
+using Ublk.Wire;
+using Ublk.Wire.Ids;
+using Ublk.Wire.Messages;
+
+namespace Ublk.Replication.Runtime.Relaying;
+
+/// <summary>
+/// Sends a writer's messages over its links. While its node's link is full, a long payload goes only to one
+/// replica, which passes it on to the target. The target's messages wait here, in order, until it has that
+/// payload; so to the state machines this is a delay in the network (docs/internals/loops.md, "Relayed
+/// writes"). Used on the loop's thread, within a turn.
+/// </summary>
+internal sealed class WriteRelay : IReplicaSender
+{
+    private const int LeastPayloadBytes = 64 << 10;
+
+    // Its gain is judged over this time. On a slow link, the first second passes behind earlier writes.
+    private const long PeriodNs = 4_000_000_000;
+
+    // Until a payload has reached the target through its peer, one in each such time is sent both ways.
+    private const long ProbeNs = 100_000_000;
+
+    // The relay is given up if the target falls this far behind its peer: a quarter of the usual window.
+    private const long MaxLagBytes = 8 << 20;
+
+    // It is also given up if nothing moves for as long as these bytes took without it.
+    private const double PatienceBytes = 4 << 20;
+    private const long LeastPatienceNs = 50_000_000;
+
+    private static readonly Backoff s_backoff = new(TimeSpan.FromSeconds(1), TimeSpan.FromMinutes(1));
+
+    private readonly Loop _loop;
+    private readonly IReplicaLink[] _links;
+    private readonly VolumeMemory _memory;
+    private readonly MessageBacklogs _held;
+    private readonly Queue<(ulong Sequence, int Bytes)> _awaited = new();
+    private readonly Queue<ulong> _arrived = new();
+    private Route? _route;
+    private ulong _newest;
+    private ulong _firstRelayed = ulong.MaxValue;
+    private long _askedAt = long.MinValue / 2;
+    private long _progressAt;
+    private (long At, long SavedBytes) _period;
+    private long _nextStartAt = long.MinValue;
+    private int _failures;
+
+    public WriteRelay(Loop loop, IReplicaLink[] links, VolumeMemory memory)
+    {
+        (_loop, _links, _memory) = (loop, links, memory);
+        _held = new MessageBacklogs(this, memory.Return);
+    }
+
+    public bool IsOn => _route is not null;
+
+    /// <summary>The payload that it has not had to send so far.</summary>
+    public long SavedBytes { get; private set; }
+
+    private long Now => _loop.NowNs;
+
+    // Whether a payload has reached the target through its peer.
+    private bool IsProven => _firstRelayed != ulong.MaxValue;
+
+    /// <summary>Sends a message over an open link.</summary>
+    /// <param name="payload">A share of its payload, if any; ownership passes to the link.</param>
+    public void Send<T>(int place, in T message, in IoBuffer payload)
+        where T : struct, IMessage<T>, allows ref struct
+    {
+        if (payload.LengthBytes >= LeastPayloadBytes && TakesPart(place) &&
+            MessageBacklogs.AsWrite(message) is { } write)
+        {
+            OnLongWrite(_route, place, write);
+        }
+
+        if (place == _route?.Target && _awaited.Count > 0)
+        {
+            _held.Put(place, message, payload);
+            SendUpToAwaited(place);
+        }
+        else
+        {
+            Transmit(place, message, payload);
+        }
+    }
+
+    /// <summary>Sees a message of a replica, and returns whether it is for the relay alone.</summary>
+    public bool TryTake(int place, scoped in MessageHead head)
+    {
+        if (place == _route?.Target && head.Kind == MessageKind.Relayed)
+        {
+            OnRelayed(place, head.Read<Relayed>().Sequence.Value);
+        }
+        else if (place == _route?.Via && head.Kind == MessageKind.Applied && _awaited.Count > 0)
+        {
+            OnAppliedByPeer(head.Read<Applied>().Sequence.Value);
+        }
+
+        return head.Kind == MessageKind.Relayed;
+    }
+
+    /// <summary>Starts or ends the relay.</summary>
+    /// <param name="inSync">The replicas that get every write.</param>
+    public void OnTick(ReplicaMask inSync)
+    {
+        if (_route is not { } route)
+        {
+            _held.Trim(Now);
+            StartIfLinkIsFull(inSync);
+        }
+        else if (_awaited.Count > 0 &&
+            Now - _progressAt > Math.Max(LeastPatienceNs, PatienceBytes / route.BytesPerSecond * 1e9))
+        {
+            GiveUp();
+        }
+        else if (Now - _period.At >= PeriodNs)
+        {
+            double rate = (SavedBytes - _period.SavedBytes) * 1e9 / (Now - _period.At);
+            (_period, _failures) = ((Now, SavedBytes), 0);
+            if (rate < 0.75 * route.BytesPerSecond || !inSync.Has(route.Via) || !inSync.Has(route.Target))
+            {
+                End();
+            }
+        }
+    }
+
+    /// <param name="via">The place that passes payloads on.</param>
+    /// <param name="bytesPerSecond">The target's rate without the relay.</param>
+    public void Start(int via, int target, long bytesPerSecond)
+    {
+        (VolumeId volume, ReplicaId replica) = ((PeerLink)_links[target]).Replica;
+        _route = new Route(via, target, volume, replica, Math.Max(1, bytesPerSecond));
+        _period = (Now, SavedBytes);
+        SendUpToAwaited(target);
+    }
+
+    /// <summary>Ends the relay if a place takes part in it, whose session ends.</summary>
+    public void Leave(int place)
+    {
+        if (TakesPart(place))
+        {
+            End();
+        }
+    }
+
+    /// <summary>Sends what waits, with its payloads.</summary>
+    public void End()
+    {
+        if (_route is { Target: var target })
+        {
+            _awaited.Clear();
+            SendUpToAwaited(target);
+            _arrived.Clear();
+            (_route, _newest, _firstRelayed) = (null, 0, ulong.MaxValue);
+            _nextStartAt = Now + (long)s_backoff.After(_failures).TotalNanoseconds;
+        }
+    }
+
+    void IReplicaSender.Send<T>(int replica, in T message)
+    {
+        if (_links[replica].IsOpen)
+        {
+            Transmit(replica, message, default);
+        }
+    }
+
+    void IReplicaSender.Send<T>(int replica, in T message, in IoBuffer payload)
+    {
+        if (_links[replica].IsOpen)
+        {
+            _memory.Share(payload);
+            Transmit(replica, message, payload);
+        }
+    }
+
+    [MemberNotNullWhen(true, nameof(_route))]
+    private bool TakesPart(int place) =>
+        _route is not null && (place == _route.Via || place == _route.Target);
+
+    private void Transmit<T>(int place, in T message, in IoBuffer payload)
+        where T : struct, IMessage<T>, allows ref struct
+    {
+        if (payload.LengthBytes == 0)
+        {
+            _links[place].Send(message);
+        }
+        else if (place == _route?.Target && MessageBacklogs.AsWrite(message) is { } write &&
+            HasArrived(write))
+        {
+            SavedBytes += payload.LengthBytes;
+            _memory.Return(payload);
+            _links[place].Send(new WriteHead(write));
+        }
+        else
+        {
+            _links[place].Send(message, payload);
+        }
+    }
+
+    private bool HasArrived(in Write write)
+    {
+        ulong last = 0;
+        while (_arrived.Count > 0 && _arrived.Peek() <= write.Sequence.Value)
+        {
+            last = _arrived.Dequeue();
+        }
+
+        return last == write.Sequence.Value;
+    }
+
+    // If one of two full links is much slower, the limit is that peer's, and the host must not wait for it.
+    private void StartIfLinkIsFull(ReplicaMask inSync)
+    {
+        (int Place, long Rate)? via = null;
+        foreach (int place in Now < _nextStartAt ? default : inSync)
+        {
+            if (_links[place] is not PeerLink { FullBytesPerSecond: { } rate } link ||
+                (link.Features & SessionFeatures.Relay) == SessionFeatures.None)
+            {
+                continue;
+            }
+
+            if (via is { } first && rate <= 2 * first.Rate && first.Rate <= 2 * rate)
+            {
+                Start(first.Place, place, rate);
+                return;
+            }
+
+            via = (place, rate);
+        }
+    }
+
+    // Either replica may be sent a write first, because each can have a backlog.
+    private void OnLongWrite(Route route, int place, in Write write)
+    {
+        ulong sequence = write.Sequence.Value;
+        if (sequence > _newest && IsProven)
+        {
+            _progressAt = _awaited.Count == 0 ? Now : _progressAt;
+            _awaited.Enqueue((sequence, write.LengthBytes));
+        }
+
+        _newest = Math.Max(_newest, sequence);
+        if (place == route.Via && (IsProven ? sequence >= _firstRelayed : Now - _askedAt >= ProbeNs))
+        {
+            _askedAt = Now;
+            _links[place].Send(new Relay(write.Epoch, route.Volume, route.Replica));
+        }
+    }
+
+    private void OnAppliedByPeer(ulong applied)
+    {
+        // The first awaited payload may still be queued behind earlier writes.
+        _progressAt = applied <= _awaited.Peek().Sequence ? Now : _progressAt;
+        long lag = 0;
+        foreach ((ulong sequence, int bytes) in _awaited)
+        {
+            lag += sequence <= applied ? bytes : 0;
+        }
+
+        // Both ways share the target's link, so it would not catch up if only late payloads came from here.
+        if (lag > MaxLagBytes)
+        {
+            GiveUp();
+        }
+    }
+
+    private void GiveUp()
+    {
+        _failures++;
+        End();
+    }
+
+    private void OnRelayed(int target, ulong sequence)
+    {
+        if (!IsProven && _newest > 0)
+        {
+            (_firstRelayed, _period) = (_newest + 1, (Now, SavedBytes));
+        }
+
+        if (sequence == 0)
+        {
+            return;
+        }
+
+        // Payloads arrive in order, so earlier ones were dropped on their way, and are now sent from here.
+        _arrived.Enqueue(sequence);
+        while (_awaited.Count > 0 && _awaited.Peek().Sequence <= sequence)
+        {
+            _ = _awaited.Dequeue();
+            _progressAt = Now;
+        }
+
+        SendUpToAwaited(target);
+    }
+
+    private void SendUpToAwaited(int target) =>
+        _held.HoldAbove(target, _awaited.Count > 0 ? _awaited.Peek().Sequence - 1 : ulong.MaxValue, Now);
+
+    private sealed record Route(int Via, int Target, VolumeId Volume, ReplicaId Replica, long BytesPerSecond);
+}
