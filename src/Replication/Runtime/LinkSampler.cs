@@ -11,7 +11,7 @@ internal sealed class LinkSampler(Socket socket)
 {
     private const int TcpInfo = 11, InfoBytes = 192;
     private const int AckedBytesAt = 120, UnsentBytesAt = 144, BusyUsAt = 168, WindowLimitedUsAt = 176;
-    private const long PauseNs = 200_000_000, RemembersNs = 1_000_000_000;
+    private const long PauseNs = 200_000_000, RemembersNs = 1_000_000_000, LeastBusyUs = 20_000;
 
     private Sample _last;
     private (long BytesPerSecond, long At)? _full;
@@ -20,6 +20,17 @@ internal sealed class LinkSampler(Socket socket)
     /// What the link has carried while it was full; null if it was not, in the last second.
     /// </summary>
     public long? LimitAt(long now) => now - _full?.At < RemembersNs ? _full?.BytesPerSecond : null;
+
+    /// <summary>
+    /// The same for a connection that is being closed. A fast host can fill its window between two samples,
+    /// so this also judges the time since the last one in which the connection had bytes to send.
+    /// </summary>
+    public long? LastLimitAt(long now)
+    {
+        Sample last = Read(now);
+        long busyUs = last.BusyUs - _last.BusyUs;
+        return LimitAt(now) ?? (busyUs < LeastBusyUs ? null : RateBetween(_last, last, busyUs));
+    }
 
     /// <summary>Takes a sample, unless the last one is recent.</summary>
     /// <returns>Whether bytes may still be waiting, so that another call is due.</returns>
@@ -31,14 +42,20 @@ internal sealed class LinkSampler(Socket socket)
         }
 
         (Sample before, _last) = (_last, Read(now));
-        double elapsedUs = (now - before.At) / 1e3;
-        long freeUs = _last.BusyUs - before.BusyUs - (_last.WindowLimitedUs - before.WindowLimitedUs);
-        if (before.HasUnsent && _last.HasUnsent && freeUs > 0.9 * elapsedUs && _last.Acked > before.Acked)
+        if (before.HasUnsent && RateBetween(before, _last, (now - before.At) / 1e3) is { } rate)
         {
-            _full = ((long)((_last.Acked - before.Acked) * 1e6 / elapsedUs), now);
+            _full = (rate, now);
         }
 
         return _last.HasUnsent;
+    }
+
+    // Null unless the network was the limit for nearly all of that time.
+    private static long? RateBetween(in Sample before, in Sample after, double timeUs)
+    {
+        long freeUs = after.BusyUs - before.BusyUs - (after.WindowLimitedUs - before.WindowLimitedUs);
+        return after.HasUnsent && freeUs > 0.9 * timeUs && after.Acked > before.Acked
+            ? (long)((after.Acked - before.Acked) * 1e6 / timeUs) : null;
     }
 
     private Sample Read(long now)

@@ -155,7 +155,7 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     {
         if (IsOpen)
         {
-            if (reason == CloseReason.Overloaded && FullBytesPerSecond is { } limit)
+            if (reason == CloseReason.Overloaded && _watch?.LastLimitAt(_loop.NowNs) is { } limit)
             {
                 _slow = (limit, _loop.NowNs);
             }
