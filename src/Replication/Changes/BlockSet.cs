@@ -84,21 +84,23 @@ internal readonly record struct BlockSet(UInt128 Lower, UInt128 Upper)
         count <= 0 ? 0 : UInt128.MaxValue >> (Half - Math.Min(count, Half));
 
     /// <summary>The runs of consecutive blocks. A struct, because a table has millions of regions.</summary>
-    public struct RunEnumerator(BlockSet left)
+    public struct RunEnumerator(BlockSet blocks)
     {
+        private BlockSet _left = blocks;
+
         public (int First, int End) Current { get; private set; }
 
         public readonly RunEnumerator GetEnumerator() => this;
 
         public bool MoveNext()
         {
-            if (left.IsEmpty)
+            if (_left.IsEmpty)
             {
                 return false;
             }
 
-            BlockSet run = left.FirstRun;
-            (Current, left) = ((run.First, run.End), left.Without(run));
+            BlockSet run = _left.FirstRun;
+            (Current, _left) = ((run.First, run.End), _left.Without(run));
             return true;
         }
     }
