@@ -42,14 +42,14 @@ internal sealed class DiffFile
     }
 
     private static IEnumerable<ByteRange> Common(
-        IReadOnlyList<ByteRange> changed, IReadOnlyList<ByteRange> data, long sizeBytes)
+        IReadOnlyList<ByteRange> ranges, IReadOnlyList<ByteRange> others, long sizeBytes)
     {
-        foreach (ByteRange range in changed)
+        foreach (ByteRange range in ranges)
         {
             for (long at = range.OffsetBytes, end = Math.Min(range.EndBytes, sizeBytes); at < end;)
             {
-                (long length, bool isData) = ImagePieces.RunAt(data, at, end);
-                if (isData)
+                (long length, bool isCommon) = ImagePieces.RunAt(others, at, end);
+                if (isCommon)
                 {
                     yield return new ByteRange(at, length);
                 }
@@ -74,11 +74,16 @@ internal sealed class DiffFile
     private long Add(long offsetBytes, ReadOnlySpan<byte> piece)
     {
         long dataBytes = 0;
-        foreach ((long start, long length) in ImagePieces.DataIn(piece))
+        List<ByteRange> data = ImagePieces.DataIn(piece)
+            .ConvertAll(run => new ByteRange(offsetBytes + run.OffsetBytes, run.LengthBytes));
+
+        // A piece also has the unchanged blocks between the changed ones.
+        IEnumerable<ByteRange> runs = _changed.Count == 0 ? data : Common(data, _changed, long.MaxValue);
+        foreach ((long start, long length) in runs)
         {
-            ZeroUpTo(offsetBytes + start);
-            Record('w', offsetBytes + start, length);
-            _file.Write(piece.Slice((int)start, (int)length));
+            ZeroUpTo(start);
+            Record('w', start, length);
+            _file.Write(piece.Slice((int)(start - offsetBytes), (int)length));
             _doneBytes += length;
             dataBytes += length;
         }

@@ -91,7 +91,7 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
             (link as PeerLink)?.OnTick();
         }
 
-        Relay.OnTick(Volume is { } volume ? volume.Replicas.Counting & volume.Replicas.InStream : default);
+        Relay.OnTick(Volume?.Replicas);
         StepExclusion();
         UpdateStatus();
     }

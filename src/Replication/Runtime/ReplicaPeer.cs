@@ -173,6 +173,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         if (head.Kind == MessageKind.Write)
         {
             Write write = head.Read<Write>();
+            _replica!.Inbox = _inbox;
             _inbox!.OnWrite(write.Sequence);
             _outbox!.OnWrite(write, payload);
             if (Has(SessionFeatures.Congestion))
@@ -281,7 +282,6 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         _epoch = open.Epoch;
         _outbox = _server.OutboxOf(_replica);
         _inbox = new RelayInbox(Session, _epoch, _replica.Memory);
-        _replica.Inbox = open.Role == SessionRole.Writer ? _inbox : _replica.Inbox;
         _number = _replica.Replica.Driver!.Open(this);
         return true;
     }

@@ -172,7 +172,7 @@ public sealed class ServedReplica : IReplicaOwner
     /// <summary>Sessions of other nodes.</summary>
     internal int SessionCount { get; set; }
 
-    /// <summary>That of the newest session of a writer on another node; null if that has ended.</summary>
+    /// <summary>That of the remote session that has sent the last write; null if it has ended.</summary>
     internal RelayInbox? Inbox { get; set; }
 
     internal LocalReplica Replica { get; }

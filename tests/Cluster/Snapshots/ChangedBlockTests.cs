@@ -75,6 +75,31 @@ public sealed class ChangedBlockTests
         },
         hasChecksums);
 
+    [Theory]
+    [InlineData("s0")]
+    [InlineData("s1")]
+    public Task WhatWasWrittenToASnapshotsImageDoesNotPassIntoALaterOne(string changed) =>
+        SnapshotCluster.RunAsync("xfs", async cluster =>
+        {
+            TestNode alpha = cluster.Alpha;
+            _ = await cluster.ChangeAndTakeAsync("s0");
+            _ = await cluster.ChangeAndTakeAsync("s1");
+            await cluster.AllCopiesAreRightAsync();
+            await using (FileStream image = File.OpenWrite(SnapshotCluster.ImageOf(alpha, changed)!))
+            {
+                await image.WriteAsync(Enumerable.Repeat((byte)7, (int)image.Length).ToArray());
+            }
+
+            string deleted = Path.ChangeExtension(SnapshotCluster.ImageOf(alpha, "s0")!, "versions");
+            await alpha.DoAsync("snapshot", "delete", "db@s0", "--yes");
+            await Wait.UntilAsync(() => !File.Exists(deleted), "alpha keeps the deleted snapshot");
+            _ = await cluster.ChangeAndTakeAsync("s2");
+            await alpha.DoAsync("snapshot", "delete", "db@s1", "--yes");
+            _ = cluster.Taken.Remove("s0");
+            _ = cluster.Taken.Remove("s1");
+            await cluster.AllCopiesAreRightAsync();
+        });
+
     [Fact]
     public Task AnImagesExtentsAreExported() => Trials.OnDisksAsync(1, "xfs", async cluster =>
     {

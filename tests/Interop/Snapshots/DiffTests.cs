@@ -39,6 +39,14 @@ public sealed class DiffTests : IDisposable
         Assert.Equal(4096, image.ReadBytes);
     }
 
+    [Fact]
+    public async Task TheBlocksBetweenChangedOnesAreLeftOut()
+    {
+        var image = new MemoryImage(Mebibyte, 2).With(0, Mebibyte);
+        var changes = new Changes(image.Mark with { Sequence = 1 }, [new(4096, 4096), new(1 << 19, 8192)]);
+        Assert.InRange(new FileInfo(await WriteAsync("diff", image, changes)).Length, 3 * 4096, 4 * 4096);
+    }
+
     // Regions are rewritten, zeroed in place or discarded, and the image grows, to a size of odd sectors.
     [Fact]
     public async Task AChainOfDiffsGivesEachImage()

@@ -37,6 +37,9 @@ internal static class SpareMaker
         }
     }
 
+    // The versions are written last. What somebody has written to the image since, as by mounting it, must
+    // not pass into later snapshots.
     private static bool IsSoundClone(KeptCopy copy) =>
-        copy.Record is { Method: SnapshotMethod.Reflink, IsDamaged: false };
+        copy.Record is { Method: SnapshotMethod.Reflink, IsDamaged: false } &&
+        File.GetLastWriteTimeUtc(copy.Files.Image) <= File.GetLastWriteTimeUtc(copy.Files.Versions);
 }

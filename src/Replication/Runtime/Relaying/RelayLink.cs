@@ -50,7 +50,11 @@ internal sealed class RelayLink(Loop loop, ServedReplica source, ReplicaId targe
     public Task Close()
     {
         _isClosed = true;
-        _connection?.Abort(new ConnectionAbortedException("no more writes are relayed"));
+        if (!_run.IsCompleted)
+        {
+            _connection!.Abort(new ConnectionAbortedException("no more writes are relayed"));
+        }
+
         return _run;
     }
 
@@ -61,7 +65,9 @@ internal sealed class RelayLink(Loop loop, ServedReplica source, ReplicaId targe
     void ISessionHandler.OnMessage(Session session, scoped in MessageHead head, in IoBuffer payload) =>
         Refuse();
 
-    void ISessionHandler.OnEnded(Session session, SessionEnd end) => _connection = null;
+    void ISessionHandler.OnEnded(Session session, SessionEnd end)
+    {
+    }
 
     bool ISessionMemory.TryRent(int lengthBytes, out IoBuffer buffer)
     {

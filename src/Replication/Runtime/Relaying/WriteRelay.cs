@@ -18,8 +18,11 @@ internal sealed class WriteRelay : IReplicaSender
 {
     private const int LeastPayloadBytes = 64 << 10;
 
-    // Its gain is judged over this time. On a slow link, the first second passes behind earlier writes.
-    private const long PeriodNs = 4_000_000_000;
+    // Its gain is judged once in this time, from the first payload that it has saved.
+    private const long PeriodNs = 1_000_000_000;
+
+    // That first payload may take this long, because it waits behind earlier writes.
+    private const long StartLimitNs = 4_000_000_000;
 
     // Until a payload has reached the target through its peer, one in each such time is sent both ways.
     private const long ProbeNs = 100_000_000;
@@ -44,7 +47,8 @@ internal sealed class WriteRelay : IReplicaSender
     private ulong _firstRelayed = ulong.MaxValue;
     private long _askedAt = long.MinValue / 2;
     private long _progressAt;
-    private (long At, long SavedBytes) _period;
+    private long _startedAt;
+    private (long At, long SavedBytes)? _period;
     private long _nextStartAt = long.MinValue;
     private int _failures;
 
@@ -102,37 +106,32 @@ internal sealed class WriteRelay : IReplicaSender
     }
 
     /// <summary>Starts or ends the relay.</summary>
-    /// <param name="inSync">The replicas that get every write.</param>
-    public void OnTick(ReplicaMask inSync)
+    /// <param name="replicas">Null before the volume is served.</param>
+    public void OnTick(ReplicaTable? replicas)
     {
         if (_route is not { } route)
         {
             _held.Trim(Now);
-            StartIfLinkIsFull(inSync);
+            StartIfLinkIsFull(replicas);
         }
         else if (_awaited.Count > 0 &&
             Now - _progressAt > Math.Max(LeastPatienceNs, PatienceBytes / route.BytesPerSecond * 1e9))
         {
             GiveUp();
         }
-        else if (Now - _period.At >= PeriodNs)
+        else if (Now >= (_period?.At + PeriodNs ?? _startedAt + StartLimitNs))
         {
-            double rate = (SavedBytes - _period.SavedBytes) * 1e9 / (Now - _period.At);
-            (_period, _failures) = ((Now, SavedBytes), 0);
-            if (rate < 0.75 * route.BytesPerSecond || !inSync.Has(route.Via) || !inSync.Has(route.Target))
-            {
-                End();
-            }
+            Judge(route);
         }
     }
 
     /// <param name="via">The place that passes payloads on.</param>
-    /// <param name="bytesPerSecond">The target's rate without the relay.</param>
+    /// <param name="bytesPerSecond">The rate of each without the relay.</param>
     public void Start(int via, int target, long bytesPerSecond)
     {
         (VolumeId volume, ReplicaId replica) = ((PeerLink)_links[target]).Replica;
         _route = new Route(via, target, volume, replica, Math.Max(1, bytesPerSecond));
-        _period = (Now, SavedBytes);
+        (_startedAt, _period) = (Now, null);
         SendUpToAwaited(target);
     }
 
@@ -189,6 +188,7 @@ internal sealed class WriteRelay : IReplicaSender
         else if (place == _route?.Target && MessageBacklogs.AsWrite(message) is { } write &&
             HasArrived(write))
         {
+            _period ??= (Now, SavedBytes);
             SavedBytes += payload.LengthBytes;
             _memory.Return(payload);
             _links[place].Send(new WriteHead(write));
@@ -211,10 +211,15 @@ internal sealed class WriteRelay : IReplicaSender
     }
 
     // If one of two full links is much slower, the limit is that peer's, and the host must not wait for it.
-    private void StartIfLinkIsFull(ReplicaMask inSync)
+    private void StartIfLinkIsFull(ReplicaTable? replicas)
     {
-        (int Place, long Rate)? via = null;
-        foreach (int place in Now < _nextStartAt ? default : inSync)
+        if (replicas is null || Now < _nextStartAt)
+        {
+            return;
+        }
+
+        (int Place, long Rate)? other = null;
+        foreach (int place in replicas.Counting & replicas.InStream)
         {
             if (_links[place] is not PeerLink { FullBytesPerSecond: { } rate } link ||
                 (link.Features & SessionFeatures.Relay) == SessionFeatures.None)
@@ -222,13 +227,32 @@ internal sealed class WriteRelay : IReplicaSender
                 continue;
             }
 
-            if (via is { } first && rate <= 2 * first.Rate && first.Rate <= 2 * rate)
+            if (other is var (first, firstRate) && rate <= 2 * firstRate && firstRate <= 2 * rate)
             {
-                Start(first.Place, place, rate);
+                // A relay that fails sets its target back, so that must be the replica that is ahead.
+                bool isAhead = replicas[place].Applied >= replicas[first].Applied;
+                Start(isAhead ? first : place, isAhead ? place : first, (rate + firstRate) / 2);
                 return;
             }
 
-            via = (place, rate);
+            other = (place, rate);
+        }
+    }
+
+    private void Judge(Route route)
+    {
+        double rate = (SavedBytes - _period?.SavedBytes) * 1e9 / (Now - _period?.At) ?? 0;
+        if (rate >= 0.75 * route.BytesPerSecond)
+        {
+            (_period, _failures) = ((Now, SavedBytes), 0);
+        }
+        else if (_awaited.Count > 0)
+        {
+            GiveUp();
+        }
+        else
+        {
+            End(); // The host writes less.
         }
     }
 
@@ -277,7 +301,7 @@ internal sealed class WriteRelay : IReplicaSender
     {
         if (!IsProven && _newest > 0)
         {
-            (_firstRelayed, _period) = (_newest + 1, (Now, SavedBytes));
+            _firstRelayed = _newest + 1;
         }
 
         if (sequence == 0)
