@@ -27,10 +27,15 @@ internal sealed class WriteRelay : IReplicaSender
     // Until a payload has reached the target through its peer, one in each such time is sent both ways.
     private const long ProbeNs = 100_000_000;
 
-    // The relay is given up if the target falls this far behind its peer: a quarter of the usual window.
-    private const long MaxLagBytes = 8 << 20;
+    // The relay is given up if the target falls this far behind its peer, at its former rate. After half a
+    // second it would leave the stream.
+    private const double MaxLagSeconds = 0.14;
+    private const long LeastLagBytes = 3 << 20, MaxLagBytes = 8 << 20;
 
-    // It is also given up if nothing moves for as long as these bytes took without it.
+    // The peer's messages then wait until the target has caught up, but well below the limit of silence.
+    private const long CatchUpLimitNs = 250_000_000;
+
+    // The relay is also given up if nothing moves for as long as these bytes took without it.
     private const double PatienceBytes = 4 << 20;
     private const long LeastPatienceNs = 50_000_000;
 
@@ -43,6 +48,7 @@ internal sealed class WriteRelay : IReplicaSender
     private readonly Queue<(ulong Sequence, int Bytes)> _awaited = new();
     private readonly Queue<ulong> _arrived = new();
     private Route? _route;
+    private CatchUp? _catchUp;
     private ulong _newest;
     private ulong _firstRelayed = ulong.MaxValue;
     private long _askedAt = long.MinValue / 2;
@@ -58,7 +64,7 @@ internal sealed class WriteRelay : IReplicaSender
         _held = new MessageBacklogs(this, memory.Return);
     }
 
-    public bool IsOn => _route is not null;
+    public bool IsOn => _route is not null || _catchUp is not null;
 
     /// <summary>The payload that it has not had to send so far.</summary>
     public long SavedBytes { get; private set; }
@@ -84,6 +90,10 @@ internal sealed class WriteRelay : IReplicaSender
             _held.Put(place, message, payload);
             SendUpToAwaited(place);
         }
+        else if (place == _catchUp?.Ahead)
+        {
+            _held.Put(place, message, payload);
+        }
         else
         {
             Transmit(place, message, payload);
@@ -99,7 +109,12 @@ internal sealed class WriteRelay : IReplicaSender
         }
         else if (place == _route?.Via && head.Kind == MessageKind.Applied && _awaited.Count > 0)
         {
-            OnAppliedByPeer(head.Read<Applied>().Sequence.Value);
+            OnAppliedByPeer(_route, head.Read<Applied>().Sequence.Value);
+        }
+        else if (place == _catchUp?.Behind && head.Kind == MessageKind.Applied &&
+            head.Read<Applied>().Sequence.Value >= _catchUp.Through)
+        {
+            End();
         }
 
         return head.Kind == MessageKind.Relayed;
@@ -109,7 +124,11 @@ internal sealed class WriteRelay : IReplicaSender
     /// <param name="replicas">Null before the volume is served.</param>
     public void OnTick(ReplicaTable? replicas)
     {
-        if (_route is not { } route)
+        if (Now >= _catchUp?.Until)
+        {
+            End();
+        }
+        else if (_route is not { } route)
         {
             _held.Trim(Now);
             StartIfLinkIsFull(replicas);
@@ -138,7 +157,7 @@ internal sealed class WriteRelay : IReplicaSender
     /// <summary>Ends the relay if a place takes part in it, whose session ends.</summary>
     public void Leave(int place)
     {
-        if (TakesPart(place))
+        if (TakesPart(place) || _catchUp is not null)
         {
             End();
         }
@@ -147,6 +166,12 @@ internal sealed class WriteRelay : IReplicaSender
     /// <summary>Sends what waits, with its payloads.</summary>
     public void End()
     {
+        if (_catchUp is { Ahead: var ahead })
+        {
+            _catchUp = null;
+            _held.HoldAbove(ahead, ulong.MaxValue, Now);
+        }
+
         if (_route is { Target: var target })
         {
             _awaited.Clear();
@@ -274,7 +299,7 @@ internal sealed class WriteRelay : IReplicaSender
         }
     }
 
-    private void OnAppliedByPeer(ulong applied)
+    private void OnAppliedByPeer(Route route, ulong applied)
     {
         // The first awaited payload may still be queued behind earlier writes.
         _progressAt = applied <= _awaited.Peek().Sequence ? Now : _progressAt;
@@ -285,9 +310,13 @@ internal sealed class WriteRelay : IReplicaSender
         }
 
         // Both ways share the target's link, so it would not catch up if only late payloads came from here.
-        if (lag > MaxLagBytes)
+        if (lag > Math.Clamp(MaxLagSeconds * route.BytesPerSecond, LeastLagBytes, MaxLagBytes))
         {
             GiveUp();
+
+            // TCP would let the peer's connection keep its larger share, until the target leaves the stream.
+            _catchUp = new CatchUp(route.Via, route.Target, applied, Now + CatchUpLimitNs);
+            _held.HoldAbove(route.Via, applied, Now);
         }
     }
 
@@ -324,4 +353,6 @@ internal sealed class WriteRelay : IReplicaSender
         _held.HoldAbove(target, _awaited.Count > 0 ? _awaited.Peek().Sequence - 1 : ulong.MaxValue, Now);
 
     private sealed record Route(int Via, int Target, VolumeId Volume, ReplicaId Replica, long BytesPerSecond);
+
+    private sealed record CatchUp(int Ahead, int Behind, ulong Through, long Until);
 }
