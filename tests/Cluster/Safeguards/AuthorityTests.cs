@@ -39,8 +39,7 @@ public sealed class AuthorityTests
             Assert.Contains("access old", (await asked.DoAsync("cluster", "rotate")).Output);
 
             TestNode[] left = [.. cluster.Nodes.Except([lost])];
-            await UntilOneAuthorityAsync(left);
-            Assert.DoesNotContain(stolen, AuthoritiesOf(alpha), StringComparer.Ordinal);
+            await UntilOneAuthorityAsync(left, stolen);
             (await workstation.RunAsync("--cluster old status")).Done();
             await Task.WhenAll(left.Select(node => node.RestartAsync(node.Program)));
             await load.GoOnAsync(200);
@@ -79,8 +78,9 @@ public sealed class AuthorityTests
             }));
             await TestCluster.UntilInSyncAsync(alpha, "db");
             AreSame(bytes, await alpha.BytesAsync("db"));
+            string[] former = AuthoritiesOf(alpha);
             await alpha.DoAsync("cluster", "rotate");
-            await UntilOneAuthorityAsync(cluster.Nodes);
+            await UntilOneAuthorityAsync(cluster.Nodes, former);
             using X509Certificate2 authority = X509Certificate2.CreateFromPem(LineOf(alpha));
             Assert.False(CertificateLife.Of(authority).IsAhead(DateTimeOffset.UtcNow));
         });
@@ -91,8 +91,10 @@ public sealed class AuthorityTests
     private static string[] AuthoritiesOf(TestNode node) =>
         [.. AuthorityLine.TermsIn(LineOf(node)).Select(term => term.Key)];
 
-    // Each of them has stored the last change, which leaves one.
-    private static Task UntilOneAuthorityAsync(IReadOnlyList<TestNode> nodes) => Wait.UntilAsync(
-        () => nodes.All(node => AuthoritiesOf(node).Length == 1 && LineOf(node) == LineOf(nodes[0])),
-        "a node trusts an old authority");
+    // Nodes store their authorities once a second, so their files may still be those from before a rotation.
+    private static Task UntilOneAuthorityAsync(IReadOnlyList<TestNode> nodes, params string[] former) =>
+        Wait.UntilAsync(
+            () => nodes.All(node => AuthoritiesOf(node) is [var only] &&
+                !former.Contains(only, StringComparer.Ordinal) && LineOf(node) == LineOf(nodes[0])),
+            "a node trusts an old authority");
 }
