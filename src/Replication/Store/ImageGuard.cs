@@ -41,7 +41,7 @@ internal sealed class ImageGuard
     private ImageStamp? _stored;
     private ImageSample _sample;
     private long _searchFrom;
-    private ulong _copiedAtRecord;
+    private (ulong Number, uint Checksum) _copiedAtRecord;
 
     public ImageGuard(IStampedImage image)
     {
@@ -91,10 +91,10 @@ internal sealed class ImageGuard
     public OpenedReplica Admit(OpenedReplica opened, LivePage<MappedLiveMemory>? live)
     {
         Verify(opened.State, live);
-        ulong lastRecord = opened.Position.LastRecord;
+        (ulong, uint) lastRecord = (opened.Position.LastRecord, opened.Position.LastCrc);
         bool isCopy = _stored is { } stored &&
             (stored.IsOtherImageIn(_image.Found) || stored.CopiedAtRecord == lastRecord);
-        _copiedAtRecord = isCopy ? lastRecord : 0;
+        _copiedAtRecord = isCopy ? lastRecord : default;
         Stamp();
         return isCopy ? opened.AsCopy() : opened;
     }

@@ -41,10 +41,10 @@ internal readonly record struct ImageStamp(Incarnation Incarnation, FileIdentity
     public bool WasEmptied { get; init; }
 
     /// <summary>
-    /// The ring's last record when these files were found to be copies; 0 if they were not. The record after
-    /// it takes that finding over.
+    /// The ring's last record when these files were found to be copies; zeros if they were not. The record
+    /// after it takes that finding over. A longer ring uses the same numbers again, hence the checksum.
     /// </summary>
-    public ulong CopiedAtRecord { get; init; }
+    public (ulong Number, uint Checksum) CopiedAtRecord { get; init; }
 
     private static ReadOnlySpan<byte> Magic => "UBLKIMG1"u8;
 
@@ -57,7 +57,9 @@ internal readonly record struct ImageStamp(Incarnation Incarnation, FileIdentity
                 WasShort = (block[8] & 1) != 0,
                 WasReplaced = (block[8] & 2) != 0,
                 WasEmptied = (block[8] & 4) != 0,
-                CopiedAtRecord = BinaryPrimitives.ReadUInt64LittleEndian(block[80..]),
+                CopiedAtRecord = (
+                    BinaryPrimitives.ReadUInt64LittleEndian(block[80..]),
+                    BinaryPrimitives.ReadUInt32LittleEndian(block[88..])),
                 Sample = new ImageSample(
                     BinaryPrimitives.ReadInt64LittleEndian(block[64..]),
                     BinaryPrimitives.ReadUInt64LittleEndian(block[72..])),
@@ -86,7 +88,7 @@ internal readonly record struct ImageStamp(Incarnation Incarnation, FileIdentity
         Write(block[32..], Metadata.Inode, (ulong)Metadata.BirthNs);
         Write(block[48..], Image.Inode, (ulong)Image.BirthNs);
         Write(block[64..], (ulong)Sample.OffsetBytes, Sample.Version);
-        BinaryPrimitives.WriteUInt64LittleEndian(block[80..], CopiedAtRecord);
+        Write(block[80..], CopiedAtRecord.Number, CopiedAtRecord.Checksum);
         BinaryPrimitives.WriteUInt32LittleEndian(block[CrcAt..], CrcOf(block));
     }
 

@@ -45,6 +45,7 @@ public sealed class ClusterHistoryTests : IDisposable
     [InlineData(544397506)]
     [InlineData(390010037)]
     [InlineData(166687979)]
+    [InlineData(8502116)]
     public void RegressionSeedsWithGrowthPass(ulong seed) =>
         _ = SimulatedHistory.Run(HistoryKind.Growth, seed, _pools);
 
