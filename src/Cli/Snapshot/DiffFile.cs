@@ -30,7 +30,7 @@ internal sealed class DiffFile
         diff.Begin(changes?.Since, image);
         long dataBytes = 0;
         IEnumerable<ByteRange> pieces = ImagePieces.Of(
-            changes is null ? data : Common(changes.Ranges, data, image.SizeBytes), image.SizeBytes);
+            changes is null ? data : DataRanges.Common(changes.Ranges, data), image.SizeBytes);
         await foreach ((long offset, ReadOnlyMemory<byte> bytes) in
             ImagePieces.ReadAsync(image, pieces, cancellationToken))
         {
@@ -39,24 +39,6 @@ internal sealed class DiffFile
 
         diff.End(image.SizeBytes);
         return dataBytes;
-    }
-
-    private static IEnumerable<ByteRange> Common(
-        IReadOnlyList<ByteRange> ranges, IReadOnlyList<ByteRange> others, long sizeBytes)
-    {
-        foreach (ByteRange range in ranges)
-        {
-            for (long at = range.OffsetBytes, end = Math.Min(range.EndBytes, sizeBytes); at < end;)
-            {
-                (long length, bool isCommon) = ImagePieces.RunAt(others, at, end);
-                if (isCommon)
-                {
-                    yield return new ByteRange(at, length);
-                }
-
-                at += length;
-            }
-        }
     }
 
     private void Begin(ChangeMark? since, IFrozenImage image)
@@ -78,7 +60,8 @@ internal sealed class DiffFile
             .ConvertAll(run => new ByteRange(offsetBytes + run.OffsetBytes, run.LengthBytes));
 
         // A piece also has the unchanged blocks between the changed ones.
-        IEnumerable<ByteRange> runs = _changed.Count == 0 ? data : Common(data, _changed, long.MaxValue);
+        IEnumerable<ByteRange> runs =
+            _changed.Count == 0 ? data : DataRanges.Common(data, _changed.Skip(_range));
         foreach ((long start, long length) in runs)
         {
             ZeroUpTo(start);

@@ -93,7 +93,8 @@ public sealed class PeerConnector : IAsyncDisposable
         _stop.Dispose();
     }
 
-    private static bool IsExpected(Exception failure) => failure is
+    /// <summary>Whether an attempt has failed because of the network or the peer.</summary>
+    public static bool IsExpected(Exception failure) => failure is
         SocketException or IOException or TimeoutRejectedException or PeerRefusedException or
         ConnectionAbortedException or AddressInUseException;
 

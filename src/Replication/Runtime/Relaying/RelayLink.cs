@@ -1,4 +1,3 @@
-using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Uring;
 using Ublk.Wire;
@@ -100,9 +99,7 @@ internal sealed class RelayLink(Loop loop, ServedReplica source, ReplicaId targe
                 return;
             }
         }
-        catch (Exception failure) when (failure is
-            SocketException or IOException or PeerRefusedException or ConnectionAbortedException or
-            LoopFullException)
+        catch (Exception failure) when (PeerConnector.IsExpected(failure) || failure is LoopFullException)
         {
             // The writer reports a replica that cannot be reached.
         }

@@ -18,28 +18,11 @@ internal sealed class WriteRelay : IReplicaSender
 {
     private const int LeastPayloadBytes = 64 << 10;
 
-    // Its gain is judged once in this time, from the first payload that it has saved.
-    private const long PeriodNs = 1_000_000_000;
-
-    // That first payload may take this long, because it waits behind earlier writes.
-    private const long StartLimitNs = 4_000_000_000;
-
     // Until a payload has reached the target through its peer, one in each such time is sent both ways.
     private const long ProbeNs = 100_000_000;
 
-    // The relay is given up if the target falls this far behind its peer, at its former rate. After half a
-    // second it would leave the stream.
-    private const double MaxLagSeconds = 0.14;
-    private const long LeastLagBytes = 3 << 20, MaxLagBytes = 8 << 20;
-
-    // The peer's messages then wait until the target has caught up, but well below the limit of silence.
+    // If the target has fallen behind, its peer's messages wait for it, but well below the limit of silence.
     private const long CatchUpLimitNs = 250_000_000;
-
-    // The relay is also given up if nothing moves for as long as these bytes took without it.
-    private const double PatienceBytes = 4 << 20;
-    private const long LeastPatienceNs = 50_000_000;
-
-    private static readonly Backoff s_backoff = new(TimeSpan.FromSeconds(1), TimeSpan.FromMinutes(1));
 
     private readonly Loop _loop;
     private readonly IReplicaLink[] _links;
@@ -47,16 +30,12 @@ internal sealed class WriteRelay : IReplicaSender
     private readonly MessageBacklogs _held;
     private readonly Queue<(ulong Sequence, int Bytes)> _awaited = new();
     private readonly Queue<ulong> _arrived = new();
+    private readonly RelayPolicy _policy = new();
     private Route? _route;
     private CatchUp? _catchUp;
     private ulong _newest;
     private ulong _firstRelayed = ulong.MaxValue;
     private long _askedAt = long.MinValue / 2;
-    private long _progressAt;
-    private long _startedAt;
-    private (long At, long SavedBytes)? _period;
-    private long _nextStartAt = long.MinValue;
-    private int _failures;
 
     public WriteRelay(Loop loop, IReplicaLink[] links, VolumeMemory memory)
     {
@@ -66,8 +45,7 @@ internal sealed class WriteRelay : IReplicaSender
 
     public bool IsOn => _route is not null || _catchUp is not null;
 
-    /// <summary>The payload that it has not had to send so far.</summary>
-    public long SavedBytes { get; private set; }
+    public long SavedBytes => _policy.SavedBytes;
 
     private long Now => _loop.NowNs;
 
@@ -128,19 +106,14 @@ internal sealed class WriteRelay : IReplicaSender
         {
             End();
         }
-        else if (_route is not { } route)
+        else if (_route is null)
         {
             _held.Trim(Now);
             StartIfLinkIsFull(replicas);
         }
-        else if (_awaited.Count > 0 &&
-            Now - _progressAt > Math.Max(LeastPatienceNs, PatienceBytes / route.BytesPerSecond * 1e9))
+        else if (!_policy.IsWorthwhile(isAwaiting: _awaited.Count > 0, Now))
         {
-            GiveUp();
-        }
-        else if (Now >= (_period?.At + PeriodNs ?? _startedAt + StartLimitNs))
-        {
-            Judge(route);
+            End();
         }
     }
 
@@ -149,8 +122,8 @@ internal sealed class WriteRelay : IReplicaSender
     public void Start(int via, int target, long bytesPerSecond)
     {
         (VolumeId volume, ReplicaId replica) = ((PeerLink)_links[target]).Replica;
-        _route = new Route(via, target, volume, replica, Math.Max(1, bytesPerSecond));
-        (_startedAt, _period) = (Now, null);
+        _route = new Route(via, target, volume, replica);
+        _policy.OnStart(bytesPerSecond, Now);
         SendUpToAwaited(target);
     }
 
@@ -178,7 +151,7 @@ internal sealed class WriteRelay : IReplicaSender
             SendUpToAwaited(target);
             _arrived.Clear();
             (_route, _newest, _firstRelayed) = (null, 0, ulong.MaxValue);
-            _nextStartAt = Now + (long)s_backoff.After(_failures).TotalNanoseconds;
+            _policy.OnEnd(Now);
         }
     }
 
@@ -213,8 +186,7 @@ internal sealed class WriteRelay : IReplicaSender
         else if (place == _route?.Target && MessageBacklogs.AsWrite(message) is { } write &&
             HasArrived(write))
         {
-            _period ??= (Now, SavedBytes);
-            SavedBytes += payload.LengthBytes;
+            _policy.OnSaved(payload.LengthBytes, Now);
             _memory.Return(payload);
             _links[place].Send(new WriteHead(write));
         }
@@ -235,10 +207,9 @@ internal sealed class WriteRelay : IReplicaSender
         return last == write.Sequence.Value;
     }
 
-    // If one of two full links is much slower, the limit is that peer's, and the host must not wait for it.
     private void StartIfLinkIsFull(ReplicaTable? replicas)
     {
-        if (replicas is null || Now < _nextStartAt)
+        if (replicas is null || !_policy.MayStart(Now))
         {
             return;
         }
@@ -252,7 +223,7 @@ internal sealed class WriteRelay : IReplicaSender
                 continue;
             }
 
-            if (other is var (first, firstRate) && rate <= 2 * firstRate && firstRate <= 2 * rate)
+            if (other is var (first, firstRate) && RelayPolicy.AreAlike(rate, firstRate))
             {
                 // A relay that fails sets its target back, so that must be the replica that is ahead.
                 bool isAhead = replicas[place].Applied >= replicas[first].Applied;
@@ -264,30 +235,17 @@ internal sealed class WriteRelay : IReplicaSender
         }
     }
 
-    private void Judge(Route route)
-    {
-        double rate = (SavedBytes - _period?.SavedBytes) * 1e9 / (Now - _period?.At) ?? 0;
-        if (rate >= 0.75 * route.BytesPerSecond)
-        {
-            (_period, _failures) = ((Now, SavedBytes), 0);
-        }
-        else if (_awaited.Count > 0)
-        {
-            GiveUp();
-        }
-        else
-        {
-            End(); // The host writes less.
-        }
-    }
-
     // Either replica may be sent a write first, because each can have a backlog.
     private void OnLongWrite(Route route, int place, in Write write)
     {
         ulong sequence = write.Sequence.Value;
         if (sequence > _newest && IsProven)
         {
-            _progressAt = _awaited.Count == 0 ? Now : _progressAt;
+            if (_awaited.Count == 0)
+            {
+                _policy.OnProgress(Now);
+            }
+
             _awaited.Enqueue((sequence, write.LengthBytes));
         }
 
@@ -302,7 +260,11 @@ internal sealed class WriteRelay : IReplicaSender
     private void OnAppliedByPeer(Route route, ulong applied)
     {
         // The first awaited payload may still be queued behind earlier writes.
-        _progressAt = applied <= _awaited.Peek().Sequence ? Now : _progressAt;
+        if (applied <= _awaited.Peek().Sequence)
+        {
+            _policy.OnProgress(Now);
+        }
+
         long lag = 0;
         foreach ((ulong sequence, int bytes) in _awaited)
         {
@@ -310,20 +272,14 @@ internal sealed class WriteRelay : IReplicaSender
         }
 
         // Both ways share the target's link, so it would not catch up if only late payloads came from here.
-        if (lag > Math.Clamp(MaxLagSeconds * route.BytesPerSecond, LeastLagBytes, MaxLagBytes))
+        if (!_policy.ToleratesLag(lag))
         {
-            GiveUp();
+            End();
 
             // TCP would let the peer's connection keep its larger share, until the target leaves the stream.
             _catchUp = new CatchUp(route.Via, route.Target, applied, Now + CatchUpLimitNs);
             _held.HoldAbove(route.Via, applied, Now);
         }
-    }
-
-    private void GiveUp()
-    {
-        _failures++;
-        End();
     }
 
     private void OnRelayed(int target, ulong sequence)
@@ -343,7 +299,7 @@ internal sealed class WriteRelay : IReplicaSender
         while (_awaited.Count > 0 && _awaited.Peek().Sequence <= sequence)
         {
             _ = _awaited.Dequeue();
-            _progressAt = Now;
+            _policy.OnProgress(Now);
         }
 
         SendUpToAwaited(target);
@@ -352,7 +308,7 @@ internal sealed class WriteRelay : IReplicaSender
     private void SendUpToAwaited(int target) =>
         _held.HoldAbove(target, _awaited.Count > 0 ? _awaited.Peek().Sequence - 1 : ulong.MaxValue, Now);
 
-    private sealed record Route(int Via, int Target, VolumeId Volume, ReplicaId Replica, long BytesPerSecond);
+    private sealed record Route(int Via, int Target, VolumeId Volume, ReplicaId Replica);
 
     private sealed record CatchUp(int Ahead, int Behind, ulong Through, long Until);
 }
