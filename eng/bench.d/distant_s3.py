@@ -50,7 +50,10 @@ class Handler(BaseHTTPRequestHandler):
                 for key, (body, at) in objects.copy().items() if key.startswith(query["prefix"][0]))
             page = f"<ListBucketResult><IsTruncated>false</IsTruncated>{entries}</ListBucketResult>"
             self.answer(200, page.encode())
-        elif found := objects.get(self.key()):
+        elif (found := objects.get(self.key())) and (wanted := self.headers["Range"]):
+            first, last = wanted.removeprefix("bytes=").split("-")
+            self.answer(206, found[0][int(first):int(last) + 1])
+        elif found:
             self.answer(200, found[0])
         else:
             self.answer(404, b"<Error><Code>NoSuchKey</Code></Error>")

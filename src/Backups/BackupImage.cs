@@ -1,16 +1,16 @@
-using System.Buffers;
 using Ublk.Replication.Snapshots;
 
 namespace Ublk.Backups;
 
-/// <summary>A backup as an image. Each chunk is checked against its name whenever it is read.</summary>
+/// <summary>A backup as an image. All its bytes are checked whenever they are read.</summary>
 internal sealed class BackupImage : IFrozenImage
 {
     private readonly BackupRepository _repository;
-    private readonly RepositoryLock _held;
+    private readonly BackupReader _reader;
+    private RepositoryLock? _held;
 
     private BackupImage(BackupRepository repository, RepositoryLock held, Manifest manifest) =>
-        (_repository, _held, Manifest) = (repository, held, manifest);
+        (_repository, _held, Manifest, _reader) = (repository, held, manifest, new(repository, manifest));
 
     public Manifest Manifest { get; }
 
@@ -67,54 +67,36 @@ internal sealed class BackupImage : IFrozenImage
     {
         ArgumentOutOfRangeException.ThrowIfNegative(offsetBytes);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(offsetBytes, SizeBytes - buffer.Length);
-        while (!buffer.IsEmpty)
+        try
         {
-            (long number, long skipped) = Math.DivRem(offsetBytes, Manifest.ChunkBytes);
-            int chunkBytes = Manifest.LengthOf(number);
-            Memory<byte> part = buffer[..Math.Min(buffer.Length, chunkBytes - (int)skipped)];
-            if (Manifest.NameAt(number) is not { } name)
-            {
-                part.Span.Clear();
-            }
-            else
-            {
-                using IMemoryOwner<byte> whole = MemoryPool<byte>.Shared.Rent(chunkBytes);
-                try
-                {
-                    await _repository.RestoreChunkAsync(name, whole.Memory[..chunkBytes], cancellationToken);
-                }
-                catch (DamageException damage)
-                {
-                    throw _repository.NotWhole(Id, damage.Message);
-                }
-
-                whole.Memory.Slice((int)skipped, part.Length).CopyTo(part);
-            }
-
-            offsetBytes += part.Length;
-            buffer = buffer[part.Length..];
+            await _reader.ReadAsync(offsetBytes, buffer, cancellationToken);
+        }
+        catch (DamageException damage)
+        {
+            throw _repository.NotWhole(Id, damage.Message);
         }
     }
 
-    public Task<IReadOnlyList<ByteRange>> DataAsync(CancellationToken cancellationToken)
-    {
-        List<ByteRange> data = [];
-        foreach (ChunkEntry chunk in Manifest.Chunks)
-        {
-            ByteRange.Append(data, new ByteRange(chunk.OffsetBytes, Manifest.LengthOf(chunk.Number)));
-        }
-
-        return Task.FromResult<IReadOnlyList<ByteRange>>(data);
-    }
+    public Task<IReadOnlyList<ByteRange>> DataAsync(CancellationToken cancellationToken) =>
+        _reader.DataAsync(cancellationToken);
 
     /// <summary>A backup knows no moment but its own.</summary>
     public Task<IReadOnlyList<ByteRange>?> ChangedAsync(
         ChangeMark since, CancellationToken cancellationToken) =>
         Task.FromResult<IReadOnlyList<ByteRange>?>(since == Mark ? [] : null);
 
+    /// <summary>Lets prunes run from now on. If one deletes this backup, its reads fail.</summary>
+    public async ValueTask UnlockAsync()
+    {
+        if (Interlocked.Exchange(ref _held, null) is { } held)
+        {
+            await held.DisposeAsync();
+        }
+    }
+
     public async ValueTask DisposeAsync()
     {
-        await _held.DisposeAsync();
+        await UnlockAsync();
         _repository.Dispose();
     }
 }

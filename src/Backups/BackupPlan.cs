@@ -2,7 +2,7 @@ using Ublk.Replication.Snapshots;
 
 namespace Ublk.Backups;
 
-/// <summary>Which chunks a run takes over from an earlier backup, and what it reads.</summary>
+/// <summary>Which chunks a run in format 1 takes over from an earlier backup, and what it reads.</summary>
 /// <param name="Kept">The chunks that have not changed.</param>
 /// <param name="Reads">
 /// For each other chunk that may hold data, the part from its first data to its last.
@@ -61,24 +61,29 @@ internal sealed record BackupPlan(IReadOnlyList<ChunkEntry> Kept, IReadOnlyList<
         return all;
     }
 
+    /// <summary>Cuts a range at the multiples of a unit.</summary>
+    public static IEnumerable<ByteRange> Cut(ByteRange range, long unitBytes)
+    {
+        for (long start = range.OffsetBytes, end; start < range.EndBytes; start = end)
+        {
+            end = Math.Min(range.EndBytes, ((start / unitBytes) + 1) * unitBytes);
+            yield return new ByteRange(start, end - start);
+        }
+    }
+
     private static IEnumerable<ByteRange> ByChunk(IReadOnlyList<ByteRange> ranges)
     {
         ByteRange? open = null;
-        foreach (ByteRange range in ranges)
+        foreach (ByteRange part in ranges.SelectMany(range => Cut(range, Manifest.ChunkBytes)))
         {
-            for (long start = range.OffsetBytes, end; start < range.EndBytes; start = end)
+            if (open is { } done && NumberOf(done) != NumberOf(part))
             {
-                long number = start / Manifest.ChunkBytes;
-                end = Math.Min(range.EndBytes, (number + 1) * Manifest.ChunkBytes);
-                if (open is { } done && NumberOf(done) != number)
-                {
-                    yield return done;
-                    open = null;
-                }
-
-                long first = open?.OffsetBytes ?? start;
-                open = new ByteRange(first, end - first);
+                yield return done;
+                open = null;
             }
+
+            long first = open?.OffsetBytes ?? part.OffsetBytes;
+            open = new ByteRange(first, part.EndBytes - first);
         }
 
         if (open is { } last)

@@ -71,28 +71,31 @@ internal sealed partial class BackupRepository
     /// <param name="recipients">The public keys; none for a plain repository.</param>
     /// <param name="key">The naming key; null for a plain repository.</param>
     public static async Task<RepositoryConfig> CreateAsync(
-        IObjectStore store, IReadOnlyList<AgeRecipient> recipients, NamingKey? key)
+        IObjectStore store, IReadOnlyList<AgeRecipient> recipients, NamingKey? key,
+        int format = CheckedText.NewestFormat)
     {
-        async Task PutTwiceAsync(string name, ReadOnlyMemory<byte> bytes)
-        {
-            await store.PutAsync(name, bytes, CancellationToken.None);
-            await store.PutAsync(Spare + name, bytes, CancellationToken.None);
-            await store.FlushAsync(CancellationToken.None);
-        }
-
-        using Stream resource = typeof(BackupRepository).Assembly.GetManifestResourceStream(Script)!;
-        byte[] script = new byte[resource.Length];
-        await resource.ReadExactlyAsync(script);
-        await store.PutAsync(Script, script, CancellationToken.None);
+        await PutScriptAsync(store);
         if (key is not null)
         {
-            await PutTwiceAsync(SealedKey, AgeFile.Encrypt(key.ToFile(), recipients));
+            await PutTwiceAsync(store, SealedKey, AgeFile.Encrypt(key.ToFile(), recipients));
         }
 
         RepositoryConfig config =
-            key is null ? RepositoryConfig.Plain : RepositoryConfig.Encrypted(recipients, key);
-        await PutTwiceAsync(ConfigKey, config.ToFile());
+            (key is null ? RepositoryConfig.Plain : RepositoryConfig.Encrypted(recipients, key)) with
+            {
+                Format = format,
+            };
+        await PutTwiceAsync(store, ConfigKey, config.ToFile());
         return config;
+    }
+
+    /// <summary>Makes later runs write the newest format. It can be repeated after an interruption.</summary>
+    public async Task UpgradeAsync()
+    {
+        // The script must be able to restore the first backup of that format.
+        await PutScriptAsync(Store);
+        await Store.FlushAsync(CancellationToken.None);
+        await PutTwiceAsync(Store, ConfigKey, (Config with { Format = CheckedText.NewestFormat }).ToFile());
     }
 
     /// <summary>Reads keys that an operator has named; what is wrong with them is a usage error.</summary>
@@ -106,6 +109,21 @@ internal sealed partial class BackupRepository
         {
             throw new CommandException(ExitCode.Usage, wrong.Message);
         }
+    }
+
+    private static async Task PutScriptAsync(IObjectStore store)
+    {
+        using Stream resource = typeof(BackupRepository).Assembly.GetManifestResourceStream(Script)!;
+        byte[] script = new byte[resource.Length];
+        await resource.ReadExactlyAsync(script);
+        await store.PutAsync(Script, script, CancellationToken.None);
+    }
+
+    private static async Task PutTwiceAsync(IObjectStore store, string key, ReadOnlyMemory<byte> bytes)
+    {
+        await store.PutAsync(key, bytes, CancellationToken.None);
+        await store.PutAsync(Spare + key, bytes, CancellationToken.None);
+        await store.FlushAsync(CancellationToken.None);
     }
 
     private static RepositoryConfig ParseConfig(byte[] file) => RepositoryConfig.Parse(file);

@@ -3,6 +3,7 @@ using System.Collections.Concurrent;
 using System.Text;
 using Ublk.Backups.Age;
 using Ublk.Common;
+using Ublk.Replication.Snapshots;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Backups;
@@ -16,11 +17,17 @@ internal sealed partial class BackupRepository : IDisposable
     public const int InFlight = 8;
 
     public const string Chunks = "chunks/";
-    public const string Backups = "backups/";
+    public const string Packs = "packs/";
 
+    private const string Backups = "backups/";
     private const string Damaged = "damaged/";
     private const string Protected = "protected/";
 
+    // Enough of a manifest for the most labels of the greatest length.
+    private const int LongHeadBytes = 48 << 10;
+
+    // Indexes are not encrypted, so that a node can make increments and prune without the restore key.
+    private readonly ChunkCodec _indexCodec = new([], namingKey: null, []);
     private ChunkCodec _codec;
     private NamingKey? _namingKey;
 
@@ -39,7 +46,8 @@ internal sealed partial class BackupRepository : IDisposable
     /// <summary>The address as a word of a command in a message.</summary>
     public string Word => BackupNames.WordOf(Address);
 
-    private string Suffix => Config.IsEncrypted ? ".zst.age" : ".zst";
+    /// <summary>The naming key, once it is unlocked; null for a plain repository.</summary>
+    public NamingKey? NamingKey => _namingKey;
 
     /// <summary>Works on many chunks, each with a buffer of its own; the first failure ends all.</summary>
     public Task ForEachAsync<T>(
@@ -122,12 +130,27 @@ internal sealed partial class BackupRepository : IDisposable
             ended,
             async (name, token) =>
             {
-                if (await ClaimedVolumeAsync(name, token) == volume)
+                if ((await ReadHeadAsync(name, token))?.Mark.Volume == volume)
                 {
                     found.Add(name);
                 }
             });
         return [.. found.OrderByDescending(BackupNames.TimeOf)];
+    }
+
+    /// <summary>See <see cref="Manifest.ParseHead"/>; null if the manifest is gone or damaged.</summary>
+    public async Task<Manifest?> ReadHeadAsync(string backup, CancellationToken ended)
+    {
+        async Task<Manifest?> ReadAsync(int bytes) =>
+            Manifest.ParseHead(await Store.GetAsync(Backups + backup, new ByteRange(0, bytes), ended));
+        try
+        {
+            return await ReadAsync(Manifest.HeadBytes) ?? await ReadAsync(LongHeadBytes);
+        }
+        catch (IOException failure) when (failure is DamageException or not IHasExitCode)
+        {
+            return null;
+        }
     }
 
     /// <summary>Reads a manifest, or says what is wrong with it. Both are null if it is gone.</summary>
@@ -195,126 +218,15 @@ internal sealed partial class BackupRepository : IDisposable
         ? Store.PutAsync(Protected + backup, ReadOnlyMemory<byte>.Empty, ended)
         : Store.DeleteAsync(Protected + backup, ended);
 
-    /// <summary>Lists the chunks, without reading any.</summary>
-    public async Task<ChunkIndex> StockAsync(CancellationToken ended)
-    {
-        var stock = new ChunkIndex();
-        await foreach (StoredObject found in Store.ListAsync(Chunks, ended))
-        {
-            if (TryParseKey(found.Key, out ChunkName name))
-            {
-                stock.Objects[name] = found.SizeBytes;
-                _ = found.IsArchived && stock.Archived.Add(name);
-            }
-        }
-
-        stock.Damaged.UnionWith(await DamagedAsync(ended));
-        return stock;
-    }
-
-    /// <summary>The chunks that are noted as damaged.</summary>
-    public async Task<HashSet<ChunkName>> DamagedAsync(CancellationToken ended)
-    {
-        HashSet<ChunkName> noted = [];
-        await foreach (StoredObject found in Store.ListAsync(Damaged, ended))
-        {
-            _ = ChunkName.TryParse(found.Key.AsSpan(Damaged.Length), out ChunkName name) && noted.Add(name);
-        }
-
-        return noted;
-    }
-
-    public ChunkName NameOf(ReadOnlySpan<byte> plain) => _codec.NameOf(plain);
-
-    /// <summary>Stores a chunk, and returns the size of its object.</summary>
-    public async Task<int> PutChunkAsync(ChunkName name, ReadOnlyMemory<byte> plain, CancellationToken ended)
-    {
-        using IMemoryOwner<byte> room = MemoryPool<byte>.Shared.Rent(ChunkCodec.RoomBytes);
-        ReadOnlyMemory<byte> stored = _codec.Encode(plain.Span, room.Memory);
-        await Store.PutAsync(KeyOf(name), stored, ended);
-        return stored.Length;
-    }
-
-    /// <summary>Fills a buffer that has the length of a chunk.</summary>
-    /// <exception cref="DamageException">The chunk is missing or damaged.</exception>
-    public async Task ReadChunkAsync(ChunkName name, Memory<byte> plain, CancellationToken ended)
-    {
-        byte[] stored = await Store.GetAsync(KeyOf(name), ended) ??
-            throw new DamageException($"{KeyOf(name)} is missing");
-        try
-        {
-            if (_codec.Decode(name, stored, plain.Span) != plain.Length)
-            {
-                throw new DamageException("it is too short");
-            }
-        }
-        catch (DamageException damage)
-        {
-            throw new DamageException($"{KeyOf(name)} is damaged: {damage.Message}") { IsPresent = true };
-        }
-    }
-
-    /// <summary>Like <see cref="ReadChunkAsync"/>, and notes damage, so that the next run mends it.</summary>
-    public async Task RestoreChunkAsync(ChunkName name, Memory<byte> plain, CancellationToken ended)
-    {
-        try
-        {
-            await ReadChunkAsync(name, plain, ended);
-        }
-        catch (DamageException damage) when (damage.IsPresent)
-        {
-            // A read-only repository takes no note, and no run either.
-            await NoteAsync(name, isDamaged: true, ended)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            await Store.FlushAsync(ended).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            throw;
-        }
-    }
-
-    public Task DeleteChunkAsync(ChunkName name, CancellationToken ended) =>
-        Store.DeleteAsync(KeyOf(name), ended);
-
-    /// <summary>Notes that a chunk has to be stored again, or takes the note back.</summary>
-    public Task NoteAsync(ChunkName name, bool isDamaged, CancellationToken ended) => isDamaged
-        ? Store.PutAsync($"{Damaged}{name}", ReadOnlyMemory<byte>.Empty, ended)
-        : Store.DeleteAsync($"{Damaged}{name}", ended);
-
     public void Dispose()
     {
         _codec.Dispose();
+        _indexCodec.Dispose();
         Store.Dispose();
     }
 
     // File managers and copying programs leave such files.
     private static bool IsHidden(string key) => Path.GetFileName(key).StartsWith('.');
-
-    private string KeyOf(ChunkName name)
-    {
-        string text = name.ToString();
-        return $"{Chunks}{text[..2]}/{text}{Suffix}";
-    }
-
-    private bool TryParseKey(string key, out ChunkName name)
-    {
-        ReadOnlySpan<char> rest = key.AsSpan(Chunks.Length);
-        name = default;
-        return rest.Length == 3 + ChunkName.Digits + Suffix.Length && rest[2] == '/' &&
-            rest[3..].StartsWith(rest[..2]) && rest.EndsWith(Suffix) &&
-            ChunkName.TryParse(rest.Slice(3, ChunkName.Digits), out name);
-    }
-
-    // A manifest that cannot be read stands for no volume.
-    private async Task<VolumeId?> ClaimedVolumeAsync(string backup, CancellationToken ended)
-    {
-        try
-        {
-            return Manifest.VolumeIn(await Store.GetAsync(Backups + backup, Manifest.HeadBytes, ended));
-        }
-        catch (IOException failure) when (failure is not IHasExitCode)
-        {
-            return null;
-        }
-    }
 
     // The newest backup of each volume that these are of; empty if their first lines name only one.
     private async Task<Dictionary<VolumeId, string>> OriginsAsync(string[] backups, CancellationToken ended)
@@ -322,7 +234,7 @@ internal sealed partial class BackupRepository : IDisposable
         List<(string Name, VolumeId? Volume)> claims = [];
         foreach (string name in backups)
         {
-            claims.Add((name, await ClaimedVolumeAsync(name, ended)));
+            claims.Add((name, (await ReadHeadAsync(name, ended))?.Mark.Volume));
         }
 
         // Those lines may have rotted, so a second volume is believed only from a whole manifest.

@@ -1,5 +1,5 @@
 using System.Runtime.CompilerServices;
-using Ublk.Common;
+using Ublk.Backups.Packs;
 using Ublk.Replication.Snapshots;
 using Ublk.Wire.Ids;
 
@@ -32,19 +32,30 @@ internal sealed record RunReport
     /// <summary>Read from the volume.</summary>
     public required long ReadBytes { get; init; }
 
-    /// <summary>The size of the chunks' new objects.</summary>
+    /// <summary>The size of the new chunks or packs.</summary>
     public required long StoredBytes { get; init; }
 
+    /// <summary>Their number.</summary>
     public required int StoredChunks { get; init; }
 
     /// <summary>Of these, the ones that had been found damaged.</summary>
     public required int MendedChunks { get; init; }
 
     public required double Seconds { get; init; }
+
+    /// <summary>The repository's format.</summary>
+    public required int Format { get; init; }
+
+    /// <summary>For a group, the backups of its other volumes; else null.</summary>
+    public IReadOnlyList<RunReport>? Others { get; init; }
 }
 
+/// <summary>A volume that is to be backed up.</summary>
+internal sealed record BackupInput(IFrozenImage Image, BackupSource Source);
+
 /// <summary>
-/// Stores one backup. Its manifest is written last, so a run that ends early leaves only chunks.
+/// Stores a backup of one volume, or of a group. Manifests are written last, so a run that ends early leaves
+/// only chunks or packs.
 /// </summary>
 internal sealed class BackupRun(BackupRepository repository, RepositoryLock held, Attendance attendance)
 {
@@ -53,96 +64,118 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
 
     private static readonly TimeSpan s_savingLimit = TimeSpan.FromSeconds(30);
 
-    private readonly Lock _gate = new();
-    private readonly HashSet<ChunkName> _stored = [];
-    private readonly List<ChunkEntry> _chunks = [];
-    private long _readBytes;
-    private long _storedBytes;
+    /// <summary>Whether to read all data, although a mark tells what has changed.</summary>
+    public bool ReadsAll { get; init; }
 
-    /// <summary>Whether it trusts no chunk of the repository: it reads and stores all data anew.</summary>
+    /// <summary>Whether it trusts no object of the repository: it reads and stores all data anew.</summary>
     public bool Rewrites { get; init; }
 
-    /// <summary>Whether the backup is to be protected from retention.</summary>
+    /// <summary>Whether the backups are to be protected from retention.</summary>
     public bool Protects { get; init; }
 
-    /// <inheritdoc cref="Manifest.Settings"/>
-    public IReadOnlyList<string> Settings { get; init; } = [];
-
-    /// <summary>Reads an image into the repository.</summary>
-    /// <param name="readsAll">Whether to read all data, although a mark tells what has changed.</param>
+    /// <summary>Reads images of one moment into the repository.</summary>
     /// <param name="ended">Ends it; what is stored by then stays.</param>
-    public async Task<RunReport> RunAsync(
-        IFrozenImage image, BackupSource source, bool readsAll, CancellationToken ended)
+    public async Task<IReadOnlyList<RunReport>> RunAsync(
+        IReadOnlyList<BackupInput> inputs, CancellationToken ended)
     {
-        long began = attendance.Time.GetTimestamp();
         ChunkIndex stock = await repository.StockAsync(ended);
         if (Rewrites)
         {
             stock.Objects.Clear();
         }
 
-        IReadOnlyList<ByteRange> data = await image.DataAsync(ended);
-        (BackupPlan plan, string? parent, string? whyFull) = readsAll || Rewrites
-            ? (BackupPlan.Full(data), null, "that was asked for")
-            : await PlanAsync(image, source, data, stock, ended);
-        if (plan.Kept.Count + plan.Reads.Count > Manifest.MaxChunks)
+        // A snapshot's backup keeps its name, and so its protection, when it is made again.
+        HashSet<string> spared = await repository.ProtectedAsync(ended);
+        string[] group = inputs.Count == 1 ? [] : [.. inputs.Select(input => input.Source.Volume)];
+        List<(Manifest Manifest, RunReport Report)> made = [];
+        foreach ((IFrozenImage image, BackupSource source) in inputs)
         {
-            throw new CommandException(
-                ExitCode.Unsupported, $"volume {source.Volume} has more data than the " +
-                $"{Sizes.Format((long)Manifest.MaxChunks * Manifest.ChunkBytes)} that a backup can hold");
+            int before = made.Count;
+            using var transfer = new BackupTransfer(
+                repository, held, stock, image, part => attendance.Progress((before + part) / inputs.Count));
+            made.Add(await StoreAsync(transfer, source with { Group = group }, ended));
         }
 
-        _chunks.Capacity = plan.Reads.Count;
-        await StoreAsync(image, plan, stock, ended);
-        var manifest = new Manifest(source, image.SizeBytes, image.BlockBytes, image.Mark, plan.With(_chunks))
-        {
-            Settings = Settings,
-        };
-        ChunkName[] mended = [.. _stored.Where(stock.Damaged.Contains)];
-        await repository.ForEachAsync(
-            mended, (name, _, token) => repository.NoteAsync(name, isDamaged: false, token), ended);
-
-        // A snapshot's backup keeps its name, and so its protection, when it is made again.
-        bool isProtected = Protects || (await repository.ProtectedAsync(ended)).Contains(manifest.Id);
-        if (Protects)
+        foreach ((Manifest manifest, _) in made.Where(_ => Protects))
         {
             await repository.ProtectAsync(manifest.Id, isProtected: true, ended);
             await repository.Store.FlushAsync(ended);
         }
 
         ended.ThrowIfCancellationRequested();
-        await CommitAsync(manifest);
-        return new RunReport
-        {
-            Repository = repository.Address, Backup = manifest.Id, TakenAt = source.TakenAt, Parent = parent,
-            WhyFull = whyFull, SizeBytes = image.SizeBytes, DataBytes = manifest.DataBytes,
-            ReadBytes = _readBytes, StoredBytes = _storedBytes, StoredChunks = _stored.Count,
-            MendedChunks = mended.Length, IsProtected = isProtected,
-            Seconds = Math.Round(attendance.Time.GetElapsedTime(began).TotalSeconds, 3),
-        };
+        await CommitAsync(made.Select(one => one.Manifest));
+        return made.ConvertAll(
+            one => one.Report with { IsProtected = Protects || spared.Contains(one.Manifest.Id) });
     }
 
-    private async Task<(BackupPlan Plan, string? Parent, string? WhyFull)> PlanAsync(
-        IFrozenImage image, BackupSource source, IReadOnlyList<ByteRange> data, ChunkIndex stock,
-        CancellationToken ended)
+    private async Task<(Manifest, RunReport)> StoreAsync(
+        BackupTransfer transfer, BackupSource source, CancellationToken ended)
+    {
+        long began = attendance.Time.GetTimestamp();
+        IFrozenImage image = transfer.Image;
+        IReadOnlyList<ByteRange> data = await image.DataAsync(ended);
+        (Increment? since, string? whyFull) =
+            ReadsAll || Rewrites ? (null, "that was asked for") : await FindParentAsync(image, source, ended);
+        var manifest = new Manifest(source, image.SizeBytes, image.BlockBytes, image.Mark, []);
+        try
+        {
+            if (repository.Config.Format == 1)
+            {
+                var chunks = new ChunkedWriter(repository, transfer);
+                manifest =
+                    manifest with { Chunks = await chunks.StoreAsync(source.Volume, data, since, ended) };
+            }
+            else
+            {
+                var packs = new PackedWriter(repository, transfer);
+                manifest = manifest with { Sections = await packs.StoreAsync(data, since, ended) };
+            }
+        }
+        catch
+        {
+            // So that the next run finds them.
+            using var limit = new CancellationTokenSource(s_savingLimit, attendance.Time);
+            await repository.Store.FlushAsync(limit.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw;
+        }
+
+        await repository.Store.FlushAsync(ended);
+        ChunkName[] mended = [.. transfer.Stored.Where(transfer.Stock.IsDamaged)];
+        await repository.ForEachAsync(
+            mended, (name, _, token) => repository.NoteAsync(name, isDamaged: false, token), ended);
+        return (manifest, new RunReport
+        {
+            Repository = repository.Address, Backup = manifest.Id, TakenAt = source.TakenAt,
+            Parent = since?.Parent.Id, WhyFull = whyFull, SizeBytes = image.SizeBytes,
+            DataBytes = manifest.DataBytes, ReadBytes = transfer.ReadBytes,
+            StoredBytes = transfer.StoredBytes, StoredChunks = transfer.Stored.Count,
+            MendedChunks = mended.Length, IsProtected = false,
+            Seconds = Math.Round(attendance.Time.GetElapsedTime(began).TotalSeconds, 3),
+            Format = manifest.Format,
+        });
+    }
+
+    private async Task<(Increment? Since, string? WhyFull)> FindParentAsync(
+        IFrozenImage image, BackupSource source, CancellationToken ended)
     {
         string? whyFull = null;
         await foreach (string name in ParentsAsync(image.Mark.Volume, source, ended))
         {
             (Manifest? parent, string? problem) = await repository.TryReadAsync(name, ended);
-            if (parent is not null && parent.SizeBytes <= image.SizeBytes &&
+            if (parent?.Format == repository.Config.Format && parent.SizeBytes <= image.SizeBytes &&
                 await image.ChangedAsync(parent.Mark, ended) is { } changed)
             {
-                return (BackupPlan.Increment(image.SizeBytes, data, parent, changed, stock.Has), name, null);
+                return (new Increment(parent, changed), null);
             }
 
             whyFull ??= WhyUnusable(name, parent, problem, image);
         }
 
-        return (BackupPlan.Full(data), null, whyFull ?? "it is the first backup of this volume here");
+        return (null, whyFull ?? "it is the first backup of this volume here");
     }
 
-    private static string WhyUnusable(string name, Manifest? parent, string? problem, IFrozenImage image)
+    private string WhyUnusable(string name, Manifest? parent, string? problem, IFrozenImage image)
     {
         if (parent is null)
         {
@@ -154,7 +187,8 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
             return $"{name} is of another volume with this name";
         }
 
-        return $"the volume cannot tell what has changed since {name}";
+        return parent.Format == repository.Config.Format
+            ? $"the volume cannot tell what has changed since {name}" : $"{name} has format {parent.Format}";
     }
 
     private async IAsyncEnumerable<string> ParentsAsync(
@@ -177,85 +211,15 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         }
     }
 
-    private async Task StoreAsync(
-        IFrozenImage image, BackupPlan plan, ChunkIndex stock, CancellationToken ended)
-    {
-        double totalBytes = plan.Reads.Sum(part => part.LengthBytes);
-
-        // A distant store has more chunks in flight than the volume's disk should get reads.
-        using var reads = new SemaphoreSlim(BackupRepository.InFlight);
-        try
-        {
-            await repository.ForEachAsync(plan.Reads, async (part, buffer, token) =>
-            {
-                held.Require();
-                Memory<byte> plain = await ReadAsync(image, part, buffer, reads, token);
-                await StoreAsync(BackupPlan.NumberOf(part), plain, stock, token);
-                attendance.Progress(Interlocked.Add(ref _readBytes, part.LengthBytes) / totalBytes);
-            }, ended);
-        }
-        catch
-        {
-            // So that the next run finds them.
-            using var limit = new CancellationTokenSource(s_savingLimit, attendance.Time);
-            await repository.Store.FlushAsync(limit.Token)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            throw;
-        }
-
-        await repository.Store.FlushAsync(ended);
-    }
-
-    // Returns the whole chunk in which the part lies.
-    private static async Task<Memory<byte>> ReadAsync(
-        IFrozenImage image, ByteRange part, Memory<byte> buffer, SemaphoreSlim reads, CancellationToken ended)
-    {
-        Memory<byte> plain = buffer[..Manifest.LengthOf(BackupPlan.NumberOf(part), image.SizeBytes)];
-        if (part.LengthBytes < plain.Length)
-        {
-            plain.Span.Clear();
-        }
-
-        await reads.WaitAsync(ended);
-        try
-        {
-            await image.ReadAsync(
-                part.OffsetBytes,
-                plain.Slice((int)(part.OffsetBytes % Manifest.ChunkBytes), (int)part.LengthBytes),
-                ended);
-            return plain;
-        }
-        finally
-        {
-            _ = reads.Release();
-        }
-    }
-
-    private async Task StoreAsync(long number, Memory<byte> plain, ChunkIndex stock, CancellationToken ended)
-    {
-        if (!plain.Span.ContainsAnyExcept((byte)0))
-        {
-            return;
-        }
-
-        ChunkName name = repository.NameOf(plain.Span);
-        lock (_gate)
-        {
-            _chunks.Add(new ChunkEntry(number, name));
-            if (stock.Has(name) || !_stored.Add(name))
-            {
-                return;
-            }
-        }
-
-        _ = Interlocked.Add(ref _storedBytes, await repository.PutChunkAsync(name, plain, ended));
-    }
-
     // No signal ends this: a backup that exists is reported.
-    private async Task CommitAsync(Manifest manifest)
+    private async Task CommitAsync(IEnumerable<Manifest> manifests)
     {
         held.Require();
-        await repository.PutAsync(manifest, CancellationToken.None);
+        foreach (Manifest manifest in manifests)
+        {
+            await repository.PutAsync(manifest, CancellationToken.None);
+        }
+
         await repository.Store.FlushAsync(CancellationToken.None);
 
         // If this host slept just now, a prune may have come between; the backup is then not called good.

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 using Ublk.Common;
@@ -10,7 +11,10 @@ internal sealed class DamageException(string message) : IOException(message), IH
 {
     public ExitCode Code => ExitCode.BadImage;
 
-    /// <summary>Whether a chunk's object is there, so that no listing shows the damage.</summary>
+    /// <summary>The chunk or pack that is damaged or missing; null if something else is.</summary>
+    public ChunkName? Holder { get; init; }
+
+    /// <summary>Whether that object is there, so that no listing shows the damage.</summary>
     public bool IsPresent { get; init; }
 }
 
@@ -23,18 +27,19 @@ internal delegate void LineReader(ReadOnlySpan<char> key, ReadOnlySpan<char> val
 /// </summary>
 internal static class CheckedText
 {
-    /// <summary>The format that is written, and the only one that is read.</summary>
-    public const int Format = 1;
+    /// <summary>The newest format, which a new repository gets. All earlier ones stay in use.</summary>
+    public const int NewestFormat = 2;
 
     private const string SumKey = "sha256 ";
     private const string SignatureKey = "signature ";
     private const int MaxLineBytes = 1024;
 
     public static ReadOnlyMemory<byte> Write(
-        string kind, IEnumerable<string> lines, NamingKey? key = null, int expectedBytes = MaxLineBytes)
+        string kind, int format, IEnumerable<string> lines, NamingKey? key = null,
+        int expectedBytes = MaxLineBytes)
     {
         var text = new ArrayBufferWriter<byte>(expectedBytes);
-        foreach (string line in lines.Prepend($"{kind} {Format}"))
+        foreach (string line in lines.Prepend($"{kind} {format}"))
         {
             _ = Encoding.UTF8.GetBytes(line, text);
             text.Write("\n"u8);
@@ -46,9 +51,10 @@ internal static class CheckedText
     }
 
     /// <summary>Checks a file, and hands over the lines between its first and its last.</summary>
+    /// <returns>Its format.</returns>
     /// <exception cref="DamageException">It is damaged; the message says how.</exception>
     /// <exception cref="CommandException">It has a later format.</exception>
-    public static void Read(ReadOnlySpan<byte> file, string kind, LineReader take)
+    public static int Read(ReadOnlySpan<byte> file, string kind, LineReader take)
     {
         int bodyBytes = file.Length - (SumKey.Length + ChunkName.Digits + 1);
         if (bodyBytes <= 0 || !file[bodyBytes..].SequenceEqual(SumLineOf(file[..bodyBytes])))
@@ -58,6 +64,7 @@ internal static class CheckedText
                 : "its checksum does not match");
         }
 
+        int format = 0;
         Span<char> buffer = stackalloc char[MaxLineBytes];
         foreach (Range range in file[..(bodyBytes - 1)].Split((byte)'\n'))
         {
@@ -73,14 +80,17 @@ internal static class CheckedText
             {
                 take(line[..space], line[(space + 1)..]);
             }
-            else if (!line[(space + 1)..].SequenceEqual($"{Format}"))
+            else if (!int.TryParse(line[(space + 1)..], NumberStyles.None, null, out format) ||
+                format is < 1 or > NewestFormat)
             {
                 throw new CommandException(ExitCode.Unsupported,
                     $"the repository has a file of format '{line}', and this program " +
-                    $"knows only format {Format}",
+                    $"knows only the formats 1 to {NewestFormat}",
                     "use the release that wrote it, or a later one");
             }
         }
+
+        return format;
     }
 
     /// <summary>Whether a file that <see cref="Read"/> has accepted was written with this key.</summary>

@@ -1,10 +1,11 @@
+using System.Buffers;
 using System.Collections.Concurrent;
 using Ublk.Backups.Age;
 using ZstdSharp;
 
 namespace Ublk.Backups;
 
-/// <summary>Turns plain bytes into the object of a chunk, and back. Thread-safe.</summary>
+/// <summary>Turns plain bytes into a chunk or a blob, and back. Thread-safe.</summary>
 /// <param name="recipients">Whom objects are encrypted to; none for a plain repository.</param>
 /// <param name="namingKey">Null for a plain repository.</param>
 /// <param name="identities">The secret keys; none if nothing is decrypted.</param>
@@ -14,23 +15,21 @@ internal sealed class ChunkCodec(
 {
     private const int Level = 3;
 
-    /// <summary>The room that <see cref="Encode"/> needs.</summary>
-    public static readonly int RoomBytes = Compressor.GetCompressBound(Manifest.ChunkBytes);
-
     // Each has tables of a MiB or more, which are too dear to make for every chunk.
     private readonly ConcurrentQueue<Compressor> _compressors = new();
     private readonly ConcurrentQueue<Decompressor> _decompressors = new();
 
     public ChunkName NameOf(ReadOnlySpan<byte> plain) => ChunkName.Of(plain, namingKey);
 
-    /// <summary>The object; it may lie in <paramref name="room"/>.</summary>
-    public ReadOnlyMemory<byte> Encode(ReadOnlySpan<byte> plain, Memory<byte> room)
+    public byte[] Encode(ReadOnlySpan<byte> plain)
     {
+        using IMemoryOwner<byte> room =
+            MemoryPool<byte>.Shared.Rent(Compressor.GetCompressBound(plain.Length));
         Compressor compressor = _compressors.TryDequeue(out Compressor? idle) ? idle : new Compressor(Level);
         try
         {
-            ReadOnlyMemory<byte> packed = room[..compressor.Wrap(plain, room.Span)];
-            return recipients.Count == 0 ? packed : AgeFile.Encrypt(packed.Span, recipients);
+            Span<byte> packed = room.Memory.Span[..compressor.Wrap(plain, room.Memory.Span)];
+            return recipients.Count == 0 ? packed.ToArray() : AgeFile.Encrypt(packed, recipients);
         }
         finally
         {
@@ -39,17 +38,19 @@ internal sealed class ChunkCodec(
     }
 
     /// <summary>Unpacks an object, and checks it against its name.</summary>
-    /// <returns>The number of plain bytes.</returns>
+    /// <param name="plain">As long as its plain bytes.</param>
     /// <exception cref="DamageException">It is not that chunk.</exception>
-    public int Decode(ChunkName name, ReadOnlySpan<byte> stored, Span<byte> plain)
+    public void Decode(ChunkName name, ReadOnlySpan<byte> stored, Span<byte> plain)
     {
         Decompressor decompressor = _decompressors.TryDequeue(out Decompressor? idle) ? idle : new();
         try
         {
             int length = decompressor.Unwrap(
                 recipients.Count == 0 ? stored : AgeFile.Decrypt(stored, identities), plain);
-            return NameOf(plain[..length]) == name ? length
-                : throw new DamageException("its bytes do not match its name");
+            if (length != plain.Length || NameOf(plain) != name)
+            {
+                throw new DamageException("its bytes do not match its name");
+            }
         }
         catch (ZstdException)
         {

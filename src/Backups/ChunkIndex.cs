@@ -1,27 +1,37 @@
+using System.Collections.Concurrent;
+
 namespace Ublk.Backups;
 
-/// <summary>The chunks that a repository lists.</summary>
+/// <summary>A chunk or a pack as the store lists it.</summary>
+/// <param name="IsArchived">Whether it can be read only after it has been ordered from an archive.</param>
+/// <param name="IsNeeded">Whether a prune has found a backup that needs it.</param>
+internal readonly record struct ListedObject(
+    int SizeBytes, bool IsPack, bool IsArchived, bool IsNeeded = false);
+
+/// <summary>The chunks and packs that a repository lists.</summary>
 internal sealed class ChunkIndex
 {
-    /// <summary>The size of each chunk's object.</summary>
-    public Dictionary<ChunkName, long> Objects { get; } = [];
+    private readonly ConcurrentDictionary<ChunkName, bool> _damaged = new();
 
-    /// <summary>Those that a verification or a restore has found damaged.</summary>
-    public HashSet<ChunkName> Damaged { get; } = [];
+    public Dictionary<ChunkName, ListedObject> Objects { get; } = [];
 
-    /// <summary>Those that the store gives out only after they have been ordered from its archive.</summary>
-    public HashSet<ChunkName> Archived { get; } = [];
+    /// <summary>Those that a verification, a restore or a run has found damaged.</summary>
+    public IEnumerable<ChunkName> Damaged => _damaged.Keys;
 
-    /// <summary>Whether a chunk is there, and nothing is known against it.</summary>
-    public bool Has(ChunkName name) =>
-        Objects.GetValueOrDefault(name) > 0 && !Damaged.Contains(name) && !Archived.Contains(name);
+    /// <summary>Whether archived ones count as present, because the operator may have ordered them.</summary>
+    public bool TrustsArchive { get; set; }
 
-    /// <summary>What a backup lacks; null if nothing.</summary>
-    public string? ProblemOf(Manifest manifest)
-    {
-        int lacking = manifest.Chunks.Count(chunk => !Has(chunk.Name));
-        int archived = lacking == 0 ? 0 : manifest.Chunks.Count(chunk => Archived.Contains(chunk.Name));
-        return lacking == 0 ? null : $"it lacks {lacking} of its {manifest.Chunks.Count} chunks" +
-            (archived == 0 ? "" : $"; the store has moved {archived} of them to an archive class");
-    }
+    public bool IsDamaged(ChunkName name) => _damaged.ContainsKey(name);
+
+    public void Distrust(ChunkName name) => _damaged[name] = true;
+
+    /// <summary>Whether an object is there, and nothing is known against it.</summary>
+    public bool Has(ChunkName name) => Has(name, sizeBytes: null);
+
+    /// <inheritdoc cref="Has(ChunkName)"/>
+    /// <param name="sizeBytes">The size that it must have; null if that is not known.</param>
+    public bool Has(ChunkName name, int? sizeBytes) =>
+        Objects.GetValueOrDefault(name) is { SizeBytes: > 0 } found &&
+        found.SizeBytes == (sizeBytes ?? found.SizeBytes) && (TrustsArchive || !found.IsArchived) &&
+        !IsDamaged(name);
 }

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Text;
 using Ublk.Common;
 
 namespace Ublk.Backups;
@@ -7,9 +6,6 @@ namespace Ublk.Backups;
 /// <summary>Finds a backup for a namespace of Kubernetes, and tells nothing about those of others.</summary>
 internal static class ClaimSearch
 {
-    // Enough of a manifest for the most labels of the greatest length.
-    private const int HeadBytes = 40 << 10;
-
     /// <summary>The full name of the newest backup that matches. Its manifest is not yet checked.</summary>
     /// <param name="wanted">A claim or its volume, perhaps with "/" and the beginning of a time.</param>
     /// <exception cref="CommandException">None matches, or backups of several volumes do.</exception>
@@ -57,8 +53,8 @@ internal static class ClaimSearch
     {
         foreach (string name in backups.Reverse())
         {
-            byte[]? head = await repository.Store.GetAsync(BackupRepository.Backups + name, HeadBytes, ended);
-            var labels = Manifest.LabelsIn(Encoding.UTF8.GetString(head ?? []).Split('\n'));
+            var labels = Manifest.LabelsOf(
+                (await repository.ReadHeadAsync(name, ended))?.Source.Settings ?? []);
             if (ClaimLabels.ClaimOf(labels) is not null)
             {
                 return labels;

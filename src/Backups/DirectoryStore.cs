@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.IO.Enumeration;
 using System.Runtime.CompilerServices;
 using Ublk.Common;
+using Ublk.Replication.Snapshots;
 using Ublk.Uring;
 using Ublk.Uring.Native;
 
@@ -27,7 +28,7 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
     private const UnixFileMode Group =
         UnixFileMode.GroupRead | UnixFileMode.GroupWrite | UnixFileMode.GroupExecute;
 
-    // Every repository has these files, and nothing writes to them again.
+    // Every repository has these files, and nothing writes into them.
     private static readonly string[] s_linkable = ["restore.sh", "spare/config", "config"];
 
     private readonly ConcurrentDictionary<string, bool> _links = new(StringComparer.Ordinal);
@@ -48,13 +49,13 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
         key.StartsWith(Unfinished, StringComparison.Ordinal) && key.Length == Unfinished.Length + 32 &&
         key[Unfinished.Length..].All(char.IsAsciiHexDigitLower);
 
-    public Task<byte[]?> GetAsync(string key, int? startBytes, CancellationToken cancellationToken) =>
+    public Task<byte[]?> GetAsync(string key, ByteRange? part, CancellationToken cancellationToken) =>
         Task.Run(() => Guard("read", key, () =>
         {
             NameBatch();
             try
             {
-                return startBytes is { } most ? StartOf(PathOf(key), most) : File.ReadAllBytes(PathOf(key));
+                return part is { } range ? PartOf(PathOf(key), range) : File.ReadAllBytes(PathOf(key));
             }
             catch (IOException absent) when (absent is FileNotFoundException or DirectoryNotFoundException)
             {
@@ -104,11 +105,13 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
         }
     }
 
-    private static byte[] StartOf(string path, int mostBytes)
+    private static byte[] PartOf(string path, ByteRange part)
     {
         using FileStream file = File.OpenRead(path);
-        byte[] start = new byte[mostBytes];
-        return start[..file.ReadAtLeast(start, mostBytes, throwOnEndOfStream: false)];
+        file.Position = part.OffsetBytes;
+        byte[] bytes = GC.AllocateUninitializedArray<byte>((int)part.LengthBytes);
+        int length = file.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false);
+        return length == bytes.Length ? bytes : bytes[..length];
     }
 
     private static void Discard(string file)

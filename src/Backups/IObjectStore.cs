@@ -1,3 +1,5 @@
+using Ublk.Replication.Snapshots;
+
 namespace Ublk.Backups;
 
 /// <summary>An object of a store.</summary>
@@ -24,10 +26,10 @@ internal interface IObjectStore : IDisposable
 
     /// <summary>Reads an object; null if it does not exist.</summary>
     Task<byte[]?> GetAsync(string key, CancellationToken cancellationToken) =>
-        GetAsync(key, startBytes: null, cancellationToken);
+        GetAsync(key, part: null, cancellationToken);
 
-    /// <summary>The same, but may leave out what follows the first <paramref name="startBytes"/>.</summary>
-    Task<byte[]?> GetAsync(string key, int? startBytes, CancellationToken cancellationToken);
+    /// <summary>Reads a part of an object, or less if the object ends sooner.</summary>
+    Task<byte[]?> GetAsync(string key, ByteRange? part, CancellationToken cancellationToken);
 
     /// <summary>
     /// Creates or replaces an object. Nobody sees a part of it, even after a power cut.

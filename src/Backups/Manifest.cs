@@ -1,7 +1,6 @@
-using System.Globalization;
 using System.Text;
+using Ublk.Backups.Packs;
 using Ublk.Replication.Snapshots;
-using Ublk.Wire.Ids;
 
 namespace Ublk.Backups;
 
@@ -11,6 +10,11 @@ internal readonly record struct ChunkEntry(long Number, ChunkName Name)
 {
     public long OffsetBytes => Number * Manifest.ChunkBytes;
 }
+
+/// <summary>A section of an image that has data.</summary>
+/// <param name="DataBytes">The whole MiB that have data.</param>
+/// <param name="Index">Its <see cref="SectionIndex"/>.</param>
+internal sealed record SectionEntry(long Number, long DataBytes, Blob Index);
 
 /// <summary>What a backup holds.</summary>
 /// <param name="TakenAt">The moment.</param>
@@ -22,51 +26,62 @@ internal sealed record BackupSource(
     /// <summary>The schedule that has made it; null if an operator or an older release has.</summary>
     public BackupOwner? Owner { get; init; }
 
-    public string Consistency => IsFrozen ? "frozen" : "crash";
-}
-
-/// <summary>One backup. It lists all of its chunks, so it needs no other manifest.</summary>
-internal sealed record Manifest(
-    BackupSource Source, long SizeBytes, int BlockBytes, ChangeMark Mark, IReadOnlyList<ChunkEntry> Chunks)
-{
-    /// <summary>As large as a region, so that an increment reads only the regions that changed.</summary>
-    public const int ChunkBytes = 1 << 20;
-
-    /// <summary>The most chunks with data; a manifest has to fit into one array.</summary>
-    public const int MaxChunks = 16 << 20;
-
-    /// <summary>Enough of a file for all lines before its settings.</summary>
-    public const int HeadBytes = 4096;
-
-    // An offset of up to 10 digits, a blank, a name and the line's end.
-    private const int ChunkLineBytes = 12 + ChunkName.Digits;
-    private const string Kind = "qublk-backup";
-
-    public string Id => BackupNames.Of(Source.Volume, Source.TakenAt);
+    /// <summary>All volumes that were backed up at this moment, if there are several; else empty.</summary>
+    public IReadOnlyList<string> Group { get; init; } = [];
 
     /// <summary>
     /// The volume's settings, each as a key, a blank and a value. Older programs skip them.
     /// </summary>
     public IReadOnlyList<string> Settings { get; init; } = [];
 
-    /// <summary>The volume's labels.</summary>
-    public IReadOnlyDictionary<string, string> Labels => LabelsOf(Settings);
+    /// <summary>The volume's schedules and service, as one line of ASCII; null if it has none.</summary>
+    public string? Policies { get; init; }
 
-    /// <summary>The bytes of all chunks that are not holes.</summary>
-    public long DataBytes => Chunks.Sum(chunk => (long)LengthOf(chunk.Number));
+    /// <summary>The names of the backups of its group, or else only its own.</summary>
+    public IEnumerable<string> Members =>
+        Group.DefaultIfEmpty(Volume).Select(one => BackupNames.Of(one, TakenAt));
+
+    public string Consistency => IsFrozen ? "frozen" : "crash";
+}
+
+/// <summary>One backup. It lists all of its chunks or sections, so it needs no other manifest.</summary>
+/// <param name="Chunks">Its data in format 1; else empty.</param>
+internal sealed record Manifest(
+    BackupSource Source, long SizeBytes, int BlockBytes, ChangeMark Mark, IReadOnlyList<ChunkEntry> Chunks)
+{
+    /// <summary>As large as a region, so that an increment reads only the regions that changed.</summary>
+    public const int ChunkBytes = 1 << 20;
+
+    /// <summary>The most chunks with data in format 1; a manifest has to fit into one array.</summary>
+    public const int MaxChunks = 16 << 20;
+
+    /// <summary>Enough of nearly every file for <see cref="ParseHead"/>.</summary>
+    public const int HeadBytes = 4096;
+
+    // An offset of up to 10 digits, a blank, a name and the line's end.
+    private const int ChunkLineBytes = 12 + ChunkName.Digits;
+    private const string Kind = "qublk-backup";
+
+    // Released programs refuse a line above 1024 bytes.
+    private const int PoliciesPerLine = 900;
+
+    public string Id => BackupNames.Of(Source.Volume, Source.TakenAt);
+
+    /// <summary>Its data in format 2, in ascending order; else null.</summary>
+    public IReadOnlyList<SectionEntry>? Sections { get; init; }
+
+    public int Format => Sections is null ? 1 : 2;
+
+    /// <summary>The volume's labels.</summary>
+    public IReadOnlyDictionary<string, string> Labels => LabelsOf(Source.Settings);
+
+    /// <summary>The bytes of all whole MiB that are not holes.</summary>
+    public long DataBytes =>
+        Sections?.Sum(section => section.DataBytes) ?? Chunks.Sum(chunk => (long)LengthOf(chunk.Number));
 
     /// <summary>The length of a chunk; the last one of an image may be short.</summary>
     public static int LengthOf(long number, long sizeBytes) =>
         (int)Math.Min(ChunkBytes, sizeBytes - (number * ChunkBytes));
-
-    /// <summary>The volume that the beginning of a file names; null for none. Nothing is checked.</summary>
-    public static VolumeId? VolumeIn(ReadOnlySpan<byte> head) =>
-        Encoding.UTF8.GetString(head[..Math.Min(head.Length, HeadBytes)]).Split("\nmark ") is [_, var rest] &&
-        ChangeMark.TryParse(rest.Split('\n')[0], out ChangeMark mark) ? mark.Volume : null;
-
-    /// <summary>The labels that some lines of a file name. Nothing is checked.</summary>
-    public static Dictionary<string, string> LabelsIn(IEnumerable<string> lines) => LabelsOf(
-        from line in lines let words = line.Split(' ', 2) where words is ["setting", _] select words[1]);
 
     /// <summary>The labels among a backup's settings.</summary>
     public static Dictionary<string, string> LabelsOf(IEnumerable<string> settings)
@@ -87,69 +102,116 @@ internal sealed record Manifest(
     /// <exception cref="DamageException">Says what is wrong with it.</exception>
     public static Manifest Parse(ReadOnlySpan<byte> file)
     {
-        Dictionary<string, string> fields = new(StringComparer.Ordinal);
+        List<(string Key, string Value)> lines = [];
         List<ChunkEntry> chunks = new(file.Length / (ChunkName.Digits + 3));
-        List<string> settings = [];
-        CheckedText.Read(file, Kind, (key, value) =>
+        int format = CheckedText.Read(file, Kind, (key, value) =>
         {
             if (!char.IsAsciiDigit(key[0]))
             {
-                fields[key.ToString()] = value.ToString();
-                settings.AddRange(key is "setting" ? [value.ToString()] : []);
+                lines.Add((key.ToString(), value.ToString()));
                 return;
             }
 
-            chunks.Add(long.TryParse(key, NumberStyles.None, null, out long number) &&
+            chunks.Add(Blob.NumberOf(key, long.MaxValue) is { } number &&
                 (chunks.Count == 0 || number > chunks[^1].Number) && ChunkName.TryParse(value, out var name)
                     ? new ChunkEntry(number, name) : throw Bad($"chunk {key}"));
         });
 
-        string Field(string key) => fields.GetValueOrDefault(key) ?? throw Bad(key);
+        ILookup<string, string> fields = FieldsOf(lines);
+        Manifest head = HeadOf(fields);
+        if (chunks is [.., var last] && (format > 1 || last.Number > (head.SizeBytes - 1) / ChunkBytes))
+        {
+            throw Bad("size");
+        }
+
+        return head with
+        {
+            Chunks = chunks, Sections = format == 1 ? null : SectionsOf(fields["section"], head.SizeBytes),
+        };
+    }
+
+    /// <summary>
+    /// What the beginning of a file says, without its data and policies. Its checksum is not checked.
+    /// </summary>
+    /// <returns>Null if more of the file is needed.</returns>
+    /// <exception cref="DamageException">A line is missing or not valid.</exception>
+    public static Manifest? ParseHead(ReadOnlySpan<byte> start)
+    {
+        List<(string Key, string Value)> lines = [];
+        foreach (string line in Encoding.UTF8.GetString(start).Split('\n'))
+        {
+            string[] words = line.Split(' ', 2);
+            if (words is ["policies" or "section" or "sha256" or [>= '0' and <= '9', ..], _])
+            {
+                return HeadOf(FieldsOf(lines));
+            }
+
+            lines.Add((words[0], words[^1]));
+        }
+
+        return null;
+    }
+
+    public int LengthOf(long number) => LengthOf(number, SizeBytes);
+
+    /// <summary>Null for a section without data.</summary>
+    public SectionEntry? SectionAt(long number) => SortedLists.Find(Sections!, one => one.Number, number);
+
+    public ReadOnlyMemory<byte> ToFile(NamingKey? key = null) => CheckedText.Write(Kind, Format, ((string[])
+    [
+        $"volume {Source.Volume}", $"taken {BackupNames.TextOf(Source.TakenAt)}",
+        .. Source.Snapshot is { } snapshot ? [$"snapshot {snapshot}"] : Array.Empty<string>(),
+        $"consistency {Source.Consistency}", $"size {SizeBytes}", $"block {BlockBytes}",
+        $"mark {Mark}", .. Source.Settings.Select(setting => $"setting {setting}"),
+        .. Source.Owner is { } owner ? [$"schedule {owner}"] : Array.Empty<string>(),
+        .. Source.Group.Select(volume => $"member {volume}"),
+        .. (Source.Policies ?? "").Chunk(PoliciesPerLine)
+            .Select(part => $"policies {new string(part)}"),
+        .. (Sections ?? []).Select(one => $"section {one.Number} {one.DataBytes} {one.Index}"),
+    ]).Concat(Chunks.Select(chunk => $"{chunk.Number} {chunk.Name}")),
+        key, HeadBytes + (Chunks.Count * ChunkLineBytes));
+
+    private static ILookup<string, string> FieldsOf(List<(string Key, string Value)> lines) =>
+        lines.ToLookup(line => line.Key, line => line.Value, StringComparer.Ordinal);
+
+    private static Manifest HeadOf(ILookup<string, string> fields)
+    {
+        string Field(string key) => fields[key].LastOrDefault() ?? throw Bad(key);
         long Number(string key) =>
-            long.TryParse(Field(key), NumberStyles.None, null, out long number) && number > 0 ? number
-                : throw Bad(key);
+            Blob.NumberOf(Field(key), long.MaxValue / 2) is > 0 and var number ? number : throw Bad(key);
         long size = Number("size"), block = Number("block");
-        if (!long.IsPow2(block) || block > ChunkBytes || size % block != 0 ||
-            (chunks.Count > 0 && chunks[^1].Number > (size - 1) / ChunkBytes))
+        if (!long.IsPow2(block) || block > ChunkBytes || size % block != 0)
         {
             throw Bad("size");
         }
 
         var source = new BackupSource(
             Field("volume"), BackupNames.ParseTime(Field("taken")) ?? throw Bad("taken"),
-            Field("consistency") == "frozen", fields.GetValueOrDefault("snapshot"))
+            Field("consistency") == "frozen", fields["snapshot"].LastOrDefault())
         {
-            Owner = BackupOwner.Parse(fields.GetValueOrDefault("schedule")),
+            Owner = BackupOwner.Parse(fields["schedule"].LastOrDefault()),
+            Group = [.. fields["member"]], Settings = [.. fields["setting"]],
+            Policies = fields.Contains("policies") ? string.Concat(fields["policies"]) : null,
         };
         return ChangeMark.TryParse(Field("mark"), out ChangeMark mark)
-            ? new Manifest(source, size, (int)block, mark, chunks) { Settings = settings }
-            : throw Bad("mark");
+            ? new Manifest(source, size, (int)block, mark, []) : throw Bad("mark");
     }
 
-    public int LengthOf(long number) => LengthOf(number, SizeBytes);
-
-    /// <summary>The chunk at an offset in MiB; null for a hole.</summary>
-    public ChunkName? NameAt(long number)
+    private static List<SectionEntry> SectionsOf(IEnumerable<string> lines, long sizeBytes)
     {
-        (int low, int high) = (0, Chunks.Count);
-        while (low < high)
+        List<SectionEntry> sections = [];
+        foreach (string[] words in lines.Select(line => line.Split(' ')))
         {
-            int middle = (low + high) / 2;
-            (low, high) = Chunks[middle].Number < number ? (middle + 1, high) : (low, middle);
+            sections.Add(words is [var place, var data, ..] &&
+                Blob.NumberOf(place, (sizeBytes - 1) / SectionIndex.SectionBytes) is { } number &&
+                (sections.Count == 0 || number > sections[^1].Number) &&
+                Blob.NumberOf(data, SectionIndex.SectionBytes) is { } dataBytes &&
+                Blob.Parse(words.AsSpan(2), Blob.MaxIndexBytes) is { } index
+                    ? new SectionEntry(number, dataBytes, index) : throw Bad("section"));
         }
 
-        return low < Chunks.Count && Chunks[low].Number == number ? Chunks[low].Name : null;
+        return sections;
     }
-
-    public ReadOnlyMemory<byte> ToFile(NamingKey? key = null) => CheckedText.Write(Kind, ((string[])
-    [
-        $"volume {Source.Volume}", $"taken {BackupNames.TextOf(Source.TakenAt)}",
-        .. Source.Snapshot is { } snapshot ? [$"snapshot {snapshot}"] : Array.Empty<string>(),
-        $"consistency {Source.Consistency}", $"size {SizeBytes}", $"block {BlockBytes}",
-        $"mark {Mark}", .. Settings.Select(setting => $"setting {setting}"),
-        .. Source.Owner is { } owner ? [$"schedule {owner}"] : Array.Empty<string>(),
-    ]).Concat(Chunks.Select(chunk => $"{chunk.Number} {chunk.Name}")),
-        key, HeadBytes + (Chunks.Count * ChunkLineBytes));
 
     private static DamageException Bad(string key) => new($"its line '{key}' is missing or not valid");
 }

@@ -6,7 +6,7 @@ namespace Ublk.Backups;
 /// <summary>What a prune has done, or would do.</summary>
 /// <param name="Deleted">The backups that go.</param>
 /// <param name="Kept">Those that stay, of all volumes.</param>
-/// <param name="DeletedChunks">The chunks that go.</param>
+/// <param name="DeletedChunks">The chunks and packs that go.</param>
 /// <param name="FreedBytes">The size of their objects.</param>
 /// <param name="UnfinishedBytes">
 /// The size of the chunks that stay although no backup needs them: no deleted backup has released them.
@@ -24,11 +24,13 @@ internal sealed record PruneReport(
 internal sealed record PruneRequest(
     string? Volume, Retention? Keep, IReadOnlyList<string> Delete, bool TakesUnfinished)
 {
-    /// <summary>The schedule to whose backups <see cref="Keep"/> is confined; null for all backups.</summary>
-    public BackupOwner? Owner { get; init; }
+    /// <summary>
+    /// The schedules to whose backups <see cref="Keep"/> is confined; none for all backups.
+    /// </summary>
+    public IReadOnlyList<BackupOwner> Owners { get; init; } = [];
 }
 
-/// <summary>Deletes backups, and then the chunks that no other needs.</summary>
+/// <summary>Deletes backups, and then the chunks and packs that no other needs.</summary>
 internal sealed class Pruning(BackupRepository repository, Attendance attendance)
 {
     // Well within the margin of the lock: a deletion that is still being retried later could hit a run.
@@ -42,38 +44,40 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
             repository.Store, isDryRun ? LockKind.Read : LockKind.Prune, attendance, ended);
         await using var releasing = held;
         IReadOnlyList<string> all = await repository.BackupsAsync(ended);
-        ChunkIndex stock = await repository.StockAsync(ended);
         HashSet<string> spared = await repository.ProtectedAsync(ended);
-        string[] kept = await KeptAsync(request, all, spared, stock, ended);
-        string[] deleted = [.. all.Except(kept, StringComparer.Ordinal)];
+        var expiry = new Expiry(
+            request, all, await HeadsAsync(request, all, ended), spared, attendance.Time.GetUtcNow());
 
-        // The stock shrinks to the chunks that no manifest names, so that no second list of all is needed.
-        foreach (string name in kept)
+        // Damage only ever keeps more. An operator is also told of the objects that no backup needs.
+        if (request.Owners.Count > 0 && expiry.Kept(damaged: []).Count == all.Count)
         {
-            foreach (ChunkEntry chunk in (await ReadAsync(name, all, ended)).Chunks)
-            {
-                _ = stock.Objects.Remove(chunk.Name);
-                _ = stock.Damaged.Remove(chunk.Name);
-            }
+            return new PruneReport([], all, 0, 0, 0, isDryRun);
         }
 
-        (List<ChunkName> unused, long freedBytes) =
-            await ReleaseAsync(deleted, request.TakesUnfinished, stock, ended);
-        var report =
-            new PruneReport(deleted, kept, unused.Count, freedBytes, stock.Objects.Values.Sum(), isDryRun);
+        ChunkIndex stock = await repository.StockAsync(ended);
+        HashSet<string> kept = await MarkAsync(expiry, stock, all, ended);
+        string[] deleted = [.. all.Where(name => !kept.Contains(name))];
+        HashSet<ChunkName> unused = await ReleaseAsync(deleted, request, stock, all, ended);
+        long freedBytes = unused.Sum(name => (long)stock.Objects[name].SizeBytes);
+        long unneededBytes = stock.Objects.Values.Where(one => !one.IsNeeded).Sum(one => (long)one.SizeBytes);
+        var report = new PruneReport(
+            deleted, [.. all.Where(kept.Contains)], unused.Count, freedBytes,
+            unneededBytes - freedBytes, isDryRun);
         if (isDryRun)
         {
             return report;
         }
 
-        // In this order, a crash leaves no backup without its chunks, and no damaged chunk without its note.
+        // In this order, a crash leaves no backup without its data, and no damaged object without its note.
         await DeleteAsync(deleted, repository.DeleteBackupAsync, held, ended);
-        await DeleteAsync(unused, repository.DeleteChunkAsync, held, ended);
+        await DeleteAsync(
+            [.. unused.Select(name => repository.KeyOf(name, stock.Objects[name].IsPack))],
+            repository.Store.DeleteAsync, held, ended);
         await DeleteAsync(
             [.. deleted.Where(spared.Contains)],
             (name, token) => repository.ProtectAsync(name, isProtected: false, token), held, ended);
         await DeleteAsync(
-            [.. stock.Damaged.Where(name => !stock.Objects.ContainsKey(name))],
+            [.. stock.Damaged.Where(name => unused.Contains(name) || !stock.Objects.ContainsKey(name))],
             (name, token) => repository.NoteAsync(name, isDamaged: false, token), held, ended);
         await DeleteAsync(
             await repository.Store.ListAsync(DirectoryStore.Unfinished, ended).Select(found => found.Key)
@@ -82,64 +86,11 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         return report;
     }
 
-    // A chunk without any manifest may be a run's that was cut off, or its manifest may be on its way.
-    private async Task<(List<ChunkName> Names, long Bytes)> ReleaseAsync(
-        string[] deleted, bool takesAll, ChunkIndex unneeded, CancellationToken ended)
+    // The first lines of the backups that the request may delete. A manifest that is to go may be damaged.
+    private async Task<Dictionary<string, Manifest>> HeadsAsync(
+        PruneRequest request, IReadOnlyList<string> all, CancellationToken ended)
     {
-        List<ChunkName> names = [];
-        long bytes = 0;
-        void Release(IEnumerable<ChunkName> chunks)
-        {
-            foreach (ChunkName chunk in chunks)
-            {
-                if (unneeded.Objects.Remove(chunk, out long size))
-                {
-                    names.Add(chunk);
-                    bytes += size;
-                }
-            }
-        }
-
-        Release(takesAll ? unneeded.Objects.Keys : []);
-        foreach (string name in deleted.Where(_ => unneeded.Objects.Count > 0))
-        {
-            (Manifest? manifest, _) = await repository.TryReadAsync(name, ended);
-            Release(manifest?.Chunks.Select(one => one.Name) ?? []);
-        }
-
-        return (names, bytes);
-    }
-
-    // The advice names all damaged manifests, because any one that is left would stop the next prune.
-    private async Task<Manifest> ReadAsync(string name, IReadOnlyList<string> all, CancellationToken ended)
-    {
-        (Manifest? manifest, string? problem) = await repository.TryReadAsync(name, ended);
-        if (manifest is not null)
-        {
-            return manifest;
-        }
-
-        List<string> damaged = [];
-        foreach (string other in all)
-        {
-            if (other == name || await repository.TryReadAsync(other, ended) is (null, { }))
-            {
-                damaged.Add(ShellWord.Quote(other));
-            }
-        }
-
-        string names = string.Join(" --delete ", damaged);
-        throw new DamageException(
-            $"nothing is deleted, as nobody can tell which chunks {name} needs: {problem ?? "it is gone"}; " +
-            "put good copies back, or give up the damaged backups: qublk backup prune " +
-            $"{repository.Word} --delete {names}");
-    }
-
-    private async Task<string[]> KeptAsync(
-        PruneRequest request, IReadOnlyList<string> all, HashSet<string> spared, ChunkIndex stock,
-        CancellationToken ended)
-    {
-        if (request is { Volume: { } volume, Owner: null } &&
+        if (request is { Volume: { } volume, Owners: [] } &&
             !all.Any(name => BackupNames.VolumeOf(name) == volume))
         {
             throw BackupNames.Missing(volume, repository.Address);
@@ -153,31 +104,105 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
                 $"see: qublk backup list {repository.Word}");
         }
 
-        string[] left = [.. all.Except(request.Delete, StringComparer.Ordinal)];
-        if (request.Keep is null)
+        Dictionary<string, Manifest> heads = new(StringComparer.Ordinal);
+        await foreach ((string name, Manifest? head) in ReadAhead.SelectAsync(
+            request.Keep is null ? request.Delete : all, repository.Store.InFlight,
+            async (name, token) => (name, await repository.ReadHeadAsync(name, token)), ended))
         {
-            return left;
-        }
-
-        // A schedule knows its backups by the volume's ID, so also those from before a rename.
-        string? only = request.Owner is null ? request.Volume : null;
-        List<Candidate> judged = [];
-        foreach (string name in left.Where(
-            name => !spared.Contains(name) && (only is null || BackupNames.VolumeOf(name) == only)))
-        {
-            Manifest manifest = await ReadAsync(name, all, ended);
-            if (request.Owner is null || request.Owner.Governs(manifest.Source.Owner))
+            if (head?.Id == name)
             {
-                judged.Add(new Candidate(name, manifest.Mark.Volume, stock.ProblemOf(manifest) is null)
-                {
-                    CountedAs = request.Volume,
-                });
+                heads[name] = head;
+            }
+            else if (!request.Delete.Contains(name, StringComparer.Ordinal))
+            {
+                heads[name] = (await repository.TryReadAsync(name, ended)).Manifest ??
+                    throw await RefusalAsync(name, all, ended);
             }
         }
 
-        HashSet<string> kept = request.Keep.Kept(judged, attendance.Time.GetUtcNow());
-        IEnumerable<string> expired = judged.Select(one => one.Name).Where(name => !kept.Contains(name));
-        return [.. left.Except(expired, StringComparer.Ordinal)];
+        return heads;
+    }
+
+    // Reads each backup that stays, once. One that turns out to be damaged may keep an older one too.
+    private async Task<HashSet<string>> MarkAsync(
+        Expiry expiry, ChunkIndex stock, IReadOnlyList<string> all, CancellationToken ended)
+    {
+        var needs = new BackupNeeds(repository, stock, name =>
+        {
+            if (stock.Objects.TryGetValue(name, out ListedObject found))
+            {
+                stock.Objects[name] = found with { IsNeeded = true };
+            }
+        });
+        HashSet<string> kept = new(StringComparer.Ordinal), damaged = new(StringComparer.Ordinal);
+        while (expiry.Kept(damaged).Except(kept, StringComparer.Ordinal).ToArray() is [_, ..] unread)
+        {
+            foreach (string name in unread)
+            {
+                if (await repository.TryReadAsync(name, ended) is not ({ } manifest, _) ||
+                    await needs.JudgeAsync(manifest, ended) is not (var problem, IsKnown: true))
+                {
+                    throw await RefusalAsync(name, all, ended);
+                }
+
+                _ = kept.Add(name);
+                _ = problem is not null && damaged.Add(name);
+            }
+        }
+
+        return kept;
+    }
+
+    // An object without any manifest may be a run's that was cut off, or its manifest may be on its way.
+    private async Task<HashSet<ChunkName>> ReleaseAsync(
+        string[] deleted, PruneRequest request, ChunkIndex stock, IReadOnlyList<string> all,
+        CancellationToken ended)
+    {
+        bool IsUnneeded(ChunkName name) => stock.Objects.TryGetValue(name, out var found) && !found.IsNeeded;
+        HashSet<ChunkName> unused = request.TakesUnfinished ? [.. stock.Objects.Keys.Where(IsUnneeded)] : [];
+        var needs = new BackupNeeds(repository, stock, name => _ = IsUnneeded(name) && unused.Add(name));
+        foreach (string name in deleted)
+        {
+            if (await repository.TryReadAsync(name, ended) is ({ } manifest, _))
+            {
+                _ = await needs.JudgeAsync(manifest, ended);
+            }
+            else if (request.Keep is not null && !request.Delete.Contains(name, StringComparer.Ordinal))
+            {
+                // Its first lines, by which it has expired, may be wrong.
+                throw await RefusalAsync(name, all, ended);
+            }
+        }
+
+        return unused;
+    }
+
+    // The advice names all such backups, because any one that is left would stop the next prune.
+    private async Task<DamageException> RefusalAsync(
+        string name, IReadOnlyList<string> all, CancellationToken ended)
+    {
+        var needs = new BackupNeeds(repository, new ChunkIndex());
+        List<string> damaged = [];
+        string? reason = null;
+        foreach (string other in all)
+        {
+            (Manifest? manifest, string? problem) = await repository.TryReadAsync(other, ended);
+            if (manifest is not null && await needs.JudgeAsync(manifest, ended) is (var lack, IsKnown: false))
+            {
+                problem = lack;
+            }
+
+            reason = other == name ? problem : reason;
+            if (other == name || problem is not null)
+            {
+                damaged.Add(ShellWord.Quote(other));
+            }
+        }
+
+        return new DamageException(
+            $"nothing is deleted, as nobody can tell which data {name} needs: " +
+            $"{reason ?? "it cannot be read"}; put good copies back, or give up the damaged backups: " +
+            $"qublk backup prune {repository.Word} --delete {string.Join(" --delete ", damaged)}");
     }
 
     private async Task DeleteAsync<T>(

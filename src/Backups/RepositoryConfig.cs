@@ -15,6 +15,9 @@ internal sealed record RepositoryConfig(IReadOnlyList<AgeRecipient> Recipients, 
 
     public static RepositoryConfig Plain { get; } = new([], null);
 
+    /// <summary>The format of new backups. Those of an earlier one stay readable.</summary>
+    public int Format { get; init; } = CheckedText.NewestFormat;
+
     public bool IsEncrypted => Recipients.Count > 0;
 
     public static RepositoryConfig Encrypted(IReadOnlyList<AgeRecipient> recipients, NamingKey key) =>
@@ -26,7 +29,7 @@ internal sealed record RepositoryConfig(IReadOnlyList<AgeRecipient> Recipients, 
     {
         List<AgeRecipient> recipients = [];
         string? signature = null;
-        CheckedText.Read(file, Kind, (key, value) =>
+        int format = CheckedText.Read(file, Kind, (key, value) =>
         {
             if (key is "recipient")
             {
@@ -37,11 +40,11 @@ internal sealed record RepositoryConfig(IReadOnlyList<AgeRecipient> Recipients, 
                 signature = value.ToString();
             }
         });
-        return new RepositoryConfig(recipients, signature);
+        return new RepositoryConfig(recipients, signature) { Format = format };
     }
 
     public bool IsSignedBy(NamingKey key) => IsEncrypted && Encrypted(Recipients, key).Signature == Signature;
 
-    public ReadOnlyMemory<byte> ToFile() => CheckedText.Write(Kind,
+    public ReadOnlyMemory<byte> ToFile() => CheckedText.Write(Kind, Format,
         IsEncrypted ? [.. Recipients.Select(key => $"recipient {key}"), $"signature {Signature}"] : []);
 }

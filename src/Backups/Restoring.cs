@@ -12,9 +12,9 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
     // Some devices write their zeros slowly; a signal is noticed between two steps.
     private const long ZeroStepBytes = 256 << 20;
 
-    private readonly ConcurrentBag<ChunkEntry> _lost = [];
+    private readonly ConcurrentBag<ByteRange> _lost = [];
 
-    /// <summary>Whether a chunk that cannot be read becomes zeros, instead of ending the restore.</summary>
+    /// <summary>Whether what cannot be read becomes zeros, instead of ending the restore.</summary>
     public bool SkipsDamaged { get; init; }
 
     /// <summary>The parts of the image that were skipped, in order.</summary>
@@ -23,9 +23,9 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
         get
         {
             List<ByteRange> ranges = [];
-            foreach (ChunkEntry chunk in _lost.OrderBy(chunk => chunk.Number))
+            foreach (ByteRange range in _lost.OrderBy(range => range.OffsetBytes))
             {
-                ByteRange.Append(ranges, new ByteRange(chunk.OffsetBytes, manifest.LengthOf(chunk.Number)));
+                ByteRange.Append(ranges, range);
             }
 
             return ranges;
@@ -69,19 +69,24 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
     }
 
     /// <summary>
-    /// Restores to a scratch file, and compares what that file then holds with the manifest.
+    /// Restores to a scratch file, and compares what that file then holds with what was read.
     /// </summary>
     public async Task TryAsync(PartialFile file, CancellationToken ended)
     {
-        await CopyAsync(file.Write, ended);
+        ConcurrentBag<(long OffsetBytes, ChunkName Name)> written = [];
+        await CopyAsync((bytes, offset) =>
+        {
+            file.Write(bytes, offset);
+            written.Add((offset, repository.NameOf(bytes)));
+        }, ended);
         file.Sync();
-        await repository.ForEachAsync(manifest.Chunks, async (chunk, buffer, token) =>
+        await repository.ForEachAsync(written.OrderBy(one => one.OffsetBytes), async (chunk, buffer, token) =>
         {
             int length = await RandomAccess.ReadAsync(file.Handle, buffer, chunk.OffsetBytes, token);
             if (repository.NameOf(buffer.Span[..length]) != chunk.Name)
             {
                 throw new IOException(
-                    $"{file.Name} does not hold what was written to it at {chunk.Number} MiB; " +
+                    $"{file.Name} does not hold what was written to it at {chunk.OffsetBytes >> 20} MiB; " +
                     "check that disk, and this host's memory");
             }
         }, ended);
@@ -112,10 +117,11 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
                 $"{target.Path} has {target.SizeBytes} bytes, and {manifest.Id} needs {manifest.SizeBytes}");
         }
 
-        // A device has no second name to write under, so a missing chunk is looked for beforehand.
+        // A device has no second name to write under, so a missing object is looked for beforehand.
         ChunkIndex stock = await repository.StockAsync(ended);
-        stock.Archived.Clear(); // The operator may have ordered them.
-        if (!SkipsDamaged && stock.ProblemOf(manifest) is { } problem)
+        stock.TrustsArchive = true;
+        if (!SkipsDamaged &&
+            await new BackupNeeds(repository, stock).JudgeAsync(manifest, ended) is ({ } problem, _))
         {
             throw repository.NotWhole(manifest.Id, problem);
         }
@@ -123,14 +129,12 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
         using FileHandle device = FileHandle.Open(target.Path, FileAccess.ReadWrite);
         try
         {
-            long start = 0;
-            foreach (ChunkEntry chunk in manifest.Chunks)
+            IReadOnlyList<ByteRange> data = await new BackupReader(repository, manifest).DataAsync(ended);
+            foreach (ByteRange hole in DataRanges.Without([new(0, manifest.SizeBytes)], data))
             {
-                Zero(device, target.Path, start, chunk.OffsetBytes, ended);
-                start = chunk.OffsetBytes + Manifest.ChunkBytes;
+                Zero(device, target.Path, hole.OffsetBytes, hole.EndBytes, ended);
             }
 
-            Zero(device, target.Path, start, manifest.SizeBytes, ended);
             await CopyAsync((bytes, offset) => Write(device, target.Path, bytes, offset), ended);
             Check(device.Sync(), $"sync {target.Path}");
         }
@@ -159,34 +163,24 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
 
     private async Task CopyAsync(Action<ReadOnlySpan<byte>, long> write, CancellationToken ended)
     {
-        int done = 0;
+        var reader = new BackupReader(repository, manifest) { OnLost = SkipsDamaged ? _lost.Add : null };
+        IReadOnlyList<ByteRange> data = await reader.DataAsync(ended);
+        (long doneBytes, double allBytes) = (0, data.Sum(range => range.LengthBytes));
         try
         {
-            await repository.ForEachAsync(manifest.Chunks, async (chunk, buffer, token) =>
+            IEnumerable<ByteRange> parts =
+                data.SelectMany(range => BackupPlan.Cut(range, Manifest.ChunkBytes));
+            await repository.ForEachAsync(parts, async (part, buffer, token) =>
             {
-                Memory<byte> plain = buffer[..manifest.LengthOf(chunk.Number)];
-                await ReadAsync(chunk, plain, token);
-                write(plain.Span, chunk.OffsetBytes);
-                attendance.Progress((double)Interlocked.Increment(ref done) / manifest.Chunks.Count);
+                Memory<byte> plain = buffer[..(int)part.LengthBytes];
+                await reader.ReadAsync(part.OffsetBytes, plain, token);
+                write(plain.Span, part.OffsetBytes);
+                attendance.Progress(Interlocked.Add(ref doneBytes, plain.Length) / allBytes);
             }, ended);
         }
         catch (DamageException damage)
         {
             throw repository.NotWhole(manifest.Id, damage.Message);
-        }
-    }
-
-    private async Task ReadAsync(ChunkEntry chunk, Memory<byte> plain, CancellationToken ended)
-    {
-        try
-        {
-            await repository.RestoreChunkAsync(chunk.Name, plain, ended);
-        }
-        catch (Exception failure) when (
-            SkipsDamaged && failure is DamageException or (IOException and not IHasExitCode))
-        {
-            plain.Span.Clear();
-            _lost.Add(chunk);
         }
     }
 }

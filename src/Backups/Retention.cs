@@ -8,7 +8,7 @@ namespace Ublk.Backups;
 /// <param name="IsWhole">Whether nothing is known against it.</param>
 internal readonly record struct Candidate(string Name, VolumeId Volume, bool IsWhole)
 {
-    /// <summary>The volume's present name, if the backup is to be counted under that.</summary>
+    /// <summary>The schedule under which the backup is counted; null to count it under its name.</summary>
     public string? CountedAs { get; init; }
 }
 

@@ -26,43 +26,74 @@ internal sealed class TrialRestore(
             $"--check: '{name}' is not an executable file",
             "it gets the image as its only argument, so put a command with options into a script");
 
-    /// <summary>Tries one backup.</summary>
-    /// <returns>Its state, and why the check program has refused it, if it has.</returns>
-    public async Task<(BackupState State, string? Refusal)> RunAsync(string name, CancellationToken ended)
+    /// <summary>Tries a backup, together with the others of its group.</summary>
+    /// <returns>Their states, and why the check program has refused each, if it has.</returns>
+    public async Task<List<(BackupState State, string? Refusal)>> RunAsync(
+        string name, CancellationToken ended)
     {
-        (Manifest? manifest, string? problem) = await repository.TryReadAsync(name, ended);
-        if (manifest is null)
+        List<(BackupState State, string? Refusal)> results = [];
+        List<(Manifest Manifest, PartialFile File)> images = [];
+        try
         {
-            return (BackupState.Of(name, null, problem ?? "it is gone"), null);
-        }
+            (Manifest? named, _) = await repository.TryReadAsync(name, ended);
+            foreach (string member in named?.Source.Members ?? [name])
+            {
+                (Manifest? manifest, string? problem) = await repository.TryReadAsync(member, ended);
+                if (manifest is null)
+                {
+                    results.Add((BackupState.Of(member, null, problem ?? "it is gone"), null));
+                    continue;
+                }
 
-        string folder = Directory.CreateDirectory(scratch).FullName;
-        using var file = new PartialFile(Path.Join(folder, "qublk-trial-"), manifest.SizeBytes);
+                string folder = Directory.CreateDirectory(scratch).FullName;
+                images.Add(
+                    (manifest, new PartialFile(Path.Join(folder, "qublk-trial-"), manifest.SizeBytes)));
+                results.Add((await RestoreAsync(manifest, images[^1].File, ended), null));
+            }
+
+            if (check is not null && results.TrueForAll(one => one.State.IsWhole))
+            {
+                string all =
+                    string.Join('\n', images.Select(one => $"{one.Manifest.Source.Volume} {one.File.Name}"));
+                foreach ((int place, (Manifest manifest, PartialFile file)) in images.Index())
+                {
+                    results[place] =
+                        (results[place].State, await CheckAsync(check, file.Name, manifest, all, ended));
+                }
+            }
+
+            return results;
+        }
+        finally
+        {
+            images.ForEach(one => one.File.Dispose());
+        }
+    }
+
+    private async Task<BackupState> RestoreAsync(Manifest manifest, PartialFile file, CancellationToken ended)
+    {
         try
         {
             await new Restoring(repository, manifest, attendance).TryAsync(file, ended);
+            return BackupState.Of(manifest.Id, manifest, null);
         }
         catch (DamageException damage)
         {
             // Finds all damage, and notes it for the next run.
-            IReadOnlyList<BackupState> states =
-                await new Verification(repository, attendance).ReadAsync([name], ended);
-            return (states is [{ IsWhole: false } state]
-                ? state : BackupState.Of(name, manifest, damage.Message),
-                null);
+            return await new Verification(repository, attendance).ReadAsync([manifest.Id], ended)
+                is [{ IsWhole: false } state] ? state : BackupState.Of(manifest.Id, manifest, damage.Message);
         }
-
-        return (BackupState.Of(name, manifest, null),
-            check is null ? null : await CheckAsync(check, file.Name, manifest, ended));
     }
 
     private static async Task<string?> CheckAsync(
-        string program, string image, Manifest manifest, CancellationToken ended)
+        string program, string image, Manifest manifest, string allImages, CancellationToken ended)
     {
         try
         {
             ChildResult result = await ChildProcess.Piped(program, image)
-                .WithEnvironment(("QUBLK_VOLUME", manifest.Source.Volume), ("QUBLK_BACKUP", manifest.Id))
+                .WithEnvironment(
+                    ("QUBLK_VOLUME", manifest.Source.Volume), ("QUBLK_BACKUP", manifest.Id),
+                    ("QUBLK_IMAGES", allImages))
                 .RunAsync(default, CharactersKept, Timeout.InfiniteTimeSpan, TimeProvider.System, ended);
             string lines = string.Join(" | ", result.LastLines(LinesShown));
             return result.ExitCode == 0 ? null

@@ -1,4 +1,7 @@
+using System.Buffers;
 using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
+using Ublk.Backups.Packs;
 using Ublk.Common;
 
 namespace Ublk.Backups;
@@ -38,6 +41,9 @@ internal sealed record BackupState
 
     public string? Mark { get; init; }
 
+    /// <summary>The volumes that were backed up at the same moment, with this one; null for none.</summary>
+    public IReadOnlyList<string>? Group { get; init; }
+
     public static BackupState Of(string name, Manifest? manifest, string? problem) => new()
     {
         Backup = name, Volume = BackupNames.VolumeOf(name), Problem = problem,
@@ -45,40 +51,43 @@ internal sealed record BackupState
         Snapshot = manifest?.Source.Snapshot, Consistency = manifest?.Source.Consistency,
         SizeBytes = manifest?.SizeBytes, DataBytes = manifest?.DataBytes, Mark = manifest?.Mark.ToString(),
         Claim = ClaimLabels.ClaimOf(manifest?.Labels),
+        Group = manifest?.Source.Group is [_, ..] group ? group : null,
     };
 }
 
-/// <summary>Finds out which backups are whole. A chunk that several of them share is read once.</summary>
+/// <summary>Finds out which backups are whole. A blob that several of them share is read once.</summary>
 internal sealed class Verification(BackupRepository repository, Attendance attendance)
 {
-    // So many failures in a row mean that the store is away, which says nothing about its chunks.
+    // So many failures in a row mean that the store is away, which says nothing about its objects.
     private const int MostFailures = 32;
 
-    private readonly ConcurrentDictionary<ChunkName, string> _problems = new();
-    private readonly HashSet<ChunkName> _read = [];
+    // These stand in the place of a blob's offset in its pack.
+    private const int WholeChunk = -1, AnyIndex = -2;
+
+    private readonly ConcurrentDictionary<(ChunkName Holder, int OffsetBytes), string> _problems = new();
+    private readonly HashSet<(ChunkName Holder, int OffsetBytes)> _read = [];
     private int _failures;
 
-    /// <summary>Judges backups by their manifests and by the list of chunks; needs no key.</summary>
+    /// <summary>Judges backups by their manifests and by the list of objects; needs no key.</summary>
     public async Task<IReadOnlyList<BackupState>> ListAsync(
         IReadOnlyList<string> names, CancellationToken ended)
     {
-        ChunkIndex stock = await repository.StockAsync(ended);
-        return await JudgeAsync(names, (manifest, _) => Task.FromResult(stock.ProblemOf(manifest)), ended);
+        var needs = new BackupNeeds(repository, await repository.StockAsync(ended));
+        return await JudgeAsync(
+            names, async (manifest, _) => (await needs.JudgeAsync(manifest, ended)).Problem, ended);
     }
 
-    /// <summary>Reads every chunk of some backups, and notes the damaged ones for the next run.</summary>
+    /// <summary>Reads all data of some backups, and notes the damaged objects for the next run.</summary>
     public async Task<IReadOnlyList<BackupState>> ReadAsync(
         IReadOnlyList<string> names, CancellationToken ended)
     {
         HashSet<ChunkName> noted = await repository.DamagedAsync(ended);
-        IReadOnlyList<BackupState> states = await JudgeAsync(names, async (manifest, place) =>
-        {
-            await ReadAsync(manifest, part => attendance.Progress((place + part) / names.Count), ended);
-            ChunkEntry[] bad = [.. manifest.Chunks.Where(chunk => _problems.ContainsKey(chunk.Name))];
-            return bad.Length == 0 ? null : $"{bad.Length} of its {manifest.Chunks.Count} chunks cannot be " +
-                $"restored, the first at {bad[0].Number} MiB: {_problems[bad[0].Name]}";
-        }, ended);
-        await NoteAsync(noted, ended);
+        IReadOnlyList<BackupState> states = await JudgeAsync(
+            names,
+            (manifest, place) =>
+                ReadAsync(manifest, part => attendance.Progress((place + part) / names.Count), ended),
+            ended);
+        await NoteAsync(noted, names, ended);
         return states;
     }
 
@@ -98,36 +107,92 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
         return states;
     }
 
-    private Task ReadAsync(Manifest manifest, Action<double> progress, CancellationToken ended)
+    // Returns what is wrong with the backup; null if nothing.
+    private async Task<string?> ReadAsync(Manifest manifest, Action<double> progress, CancellationToken ended)
     {
-        _ = _read.EnsureCapacity(manifest.Chunks.Count);
-        int[] unread = [.. Enumerable.Range(0, manifest.Chunks.Count)
-            .Where(place => _read.Add(manifest.Chunks[place].Name))];
-        int done = 0;
-        return repository.ForEachAsync(unread, async (place, buffer, token) =>
+        ConcurrentBag<(long OffsetBytes, string Problem)> bad = [];
+        var limits = new ParallelOptions
         {
-            ChunkEntry chunk = manifest.Chunks[place];
-            if (await ProblemOfAsync(chunk.Name, buffer[..manifest.LengthOf(chunk.Number)], token)
-                is { } problem)
+            MaxDegreeOfParallelism = repository.Store.InFlight, CancellationToken = ended,
+        };
+        IAsyncEnumerable<Extent> firsts = FirstExtentsAsync(manifest, bad, progress, ended);
+        await Parallel.ForEachAsync(firsts, limits, async (extent, token) =>
+        {
+            if (await ProblemOfAsync(extent.Blob, token) is { } problem)
             {
-                _problems[chunk.Name] = problem;
+                bad.Add((extent.OffsetBytes, problem));
             }
+        });
+        if (bad.IsEmpty)
+        {
+            return null;
+        }
 
-            progress((double)Interlocked.Increment(ref done) / unread.Length);
-        }, ended);
+        (long offset, string first) = bad.MinBy(one => one.OffsetBytes);
+        return $"{bad.Count} of its {(manifest.Format == 1 ? $"{manifest.Chunks.Count} chunks" : "blobs")} " +
+            $"cannot be restored, the first at {offset >> 20} MiB: {first}";
     }
 
-    private async Task<string?> ProblemOfAsync(ChunkName name, Memory<byte> buffer, CancellationToken ended)
+    // One extent for each blob of each segment. The indexes that cannot be read are added to the bad.
+    private async IAsyncEnumerable<Extent> FirstExtentsAsync(
+        Manifest manifest, ConcurrentBag<(long, string)> bad, Action<double> progress,
+        [EnumeratorCancellation] CancellationToken ended)
     {
+        var reader = new BackupReader(repository, manifest);
+        long[] numbers =
+        [
+            .. (await reader.DataAsync(ended))
+                .SelectMany(range => BackupPlan.Cut(range, SegmentIndex.SegmentBytes))
+                .Select(part => part.OffsetBytes / SegmentIndex.SegmentBytes).Distinct(),
+        ];
+        async Task<SegmentIndex> IndexOfAsync(long number, CancellationToken token)
+        {
+            try
+            {
+                return await reader.SegmentAsync(number, token);
+            }
+            catch (DamageException damage)
+            {
+                bad.Add((number * SegmentIndex.SegmentBytes, damage.Message));
+                _problems[(damage.Holder!.Value, AnyIndex)] = damage.Message;
+                return SegmentIndex.Empty;
+            }
+        }
+
+        int done = 0;
+        await foreach (SegmentIndex segment in
+            ReadAhead.SelectAsync(numbers, BackupRepository.InFlight, IndexOfAsync, ended))
+        {
+            foreach (Extent extent in segment.Extents.DistinctBy(extent => extent.Blob))
+            {
+                yield return extent;
+            }
+
+            progress((double)++done / numbers.Length);
+        }
+    }
+
+    private async Task<string?> ProblemOfAsync(Blob blob, CancellationToken ended)
+    {
+        (ChunkName, int) key = (blob.Holder, blob.IsChunk ? WholeChunk : blob.OffsetBytes);
+        lock (_read)
+        {
+            if (!_read.Add(key))
+            {
+                return _problems.GetValueOrDefault(key);
+            }
+        }
+
+        using IMemoryOwner<byte> buffer = MemoryPool<byte>.Shared.Rent(blob.PlainBytes);
         try
         {
-            await repository.ReadChunkAsync(name, buffer, ended);
+            _ = await repository.ReadDataAsync(blob, buffer.Memory[..blob.PlainBytes], ended);
             Volatile.Write(ref _failures, 0);
             return null;
         }
         catch (DamageException damage)
         {
-            return damage.Message;
+            return _problems[key] = damage.Message;
         }
         catch (IOException failure) when (failure is not IHasExitCode)
         {
@@ -136,17 +201,24 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
                 throw;
             }
 
-            return failure.Message;
+            return _problems[key] = failure.Message;
         }
     }
 
     // A damaged object is not deleted: the fault may be this host's, or its bytes may be worth a rescue.
-    private async Task NoteAsync(HashSet<ChunkName> noted, CancellationToken ended)
+    private async Task NoteAsync(
+        HashSet<ChunkName> noted, IReadOnlyList<string> names, CancellationToken ended)
     {
+        HashSet<ChunkName> damaged = [.. _problems.Keys.Select(key => key.Holder)];
+
+        // Another backup may need another part of a pack, so only a verification of all clears its note.
+        bool isAll = noted.Count > 0 &&
+            !(await repository.BackupsAsync(ended)).Except(names, StringComparer.Ordinal).Any();
         ChunkName[] news =
         [
-            .. _problems.Keys.Where(name => !noted.Contains(name)),
-            .. noted.Where(name => _read.Contains(name) && !_problems.ContainsKey(name)),
+            .. damaged.Except(noted),
+            .. noted.Except(damaged)
+                .Where(name => _read.Contains((name, WholeChunk)) || (isAll && damaged.Count == 0)),
         ];
         if (news.Length == 0)
         {
@@ -156,7 +228,7 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
         try
         {
             await repository.ForEachAsync(
-                news, (name, _, token) => repository.NoteAsync(name, _problems.ContainsKey(name), token),
+                news, (name, _, token) => repository.NoteAsync(name, damaged.Contains(name), token),
                 ended);
             await repository.Store.FlushAsync(ended);
         }

@@ -7,9 +7,17 @@
 # It needs zstd, and dd, sha256sum, mv and rm of coreutils; for an encrypted repository also age and the
 # restore key. Copy a repository in S3 to a directory first.
 #
-# backups/VOLUME/TIME is a text: "size BYTES", a line "N NAME" for each MiB N that is not all zeros, and last
-# the SHA-256 of all lines before. That MiB is chunks/<2 digits of NAME>/NAME.zst, or NAME.zst.age. NAME is
-# its SHA-256; if it is encrypted, its HMAC-SHA-256 with the key in naming-key.age.
+# backups/VOLUME/TIME is a text: "size BYTES", the lines below, and last the SHA-256 of all lines before. The
+# NAME of some data is its SHA-256; if it is encrypted, its HMAC-SHA-256 with the key in naming-key.age.
+#
+# Format 1 has a line "N NAME" for each MiB N that is not all zeros. That MiB is
+# chunks/<2 digits of NAME>/NAME.zst, or NAME.zst.age.
+#
+# In format 2, a BLOB is the words "PACK OFFSET LENGTH PLAIN-LENGTH NAME": that part of
+# packs/<2 digits of PACK>/PACK, which is a zstd frame. Only blobs of data are encrypted. A manifest has lines
+# "section N BYTES BLOB". That blob has lines "segment N MASK BLOB ..." for the Nth 64 MiB of the image. That
+# blob in turn has lines "blob BLOB", each followed by lines "TO FROM COUNT": so many sectors of 512 bytes go
+# from that blob of data to the segment.
 set -eu
 LC_ALL=C
 export LC_ALL
@@ -35,20 +43,69 @@ decrypt() {
     if [ -z "$keys" ]; then age -d -i "$key" "$1"; else printf %b "$keys" | age -d -i /dev/stdin "$1"; fi
 }
 
-# unpack NAME: writes the plain bytes to $piece, and sets $sum to the name that they have.
+# unpack FILE NAME TARGET KEY: writes the plain bytes of FILE, if they have that name. KEY is empty unless they
+# are encrypted.
 unpack() {
-    object=$here/chunks/${1%"${1#??}"}/$1.zst
-    if [ -z "$key" ]; then
-        zstd -dcq <"$object" >"$piece" || return 1
-        sum=$(sha256sum <"$piece")
+    if [ -z "$4" ]; then
+        zstd -dcq <"$1" >"$3" || return 1
+        sum=$(sha256sum <"$3")
     else
-        object=$object.age
-        decrypt "$object" | zstd -dcq >"$piece" || return 1
-        sum=$({ printf %b "$inner" && dd if="$piece" bs=1048576 2>/dev/null; } | sha256sum)
+        decrypt "$1" | zstd -dcq >"$3" || return 1
+        sum=$({ printf %b "$inner" && dd if="$3" bs=1048576 2>/dev/null; } | sha256sum)
         bytes "${sum%% *}" 0
         sum=$(printf %b "$outer$escapes" | sha256sum)
     fi
-    sum=${sum%% *}
+    [ "${sum%% *}" = "$2" ]
+}
+
+# fetch BLOB TARGET KEY
+fetch() {
+    object=$here/packs/${1%"${1#??}"}/$1
+    if ! dd if="$object" of="$piece.blob" bs=1048576 iflag=skip_bytes,count_bytes skip="$2" count="$3" \
+        2>/dev/null || ! unpack "$piece.blob" "$5" "$6" "$7"; then
+        fail "cannot unpack $object: it is damaged or missing, or the disk is full"
+    fi
+}
+
+# put TO FROM COUNT: copies bytes from $piece to the image.
+put() {
+    dd if="$piece" of="$partial" bs=1048576 iflag=skip_bytes,count_bytes oflag=seek_bytes conv=notrunc \
+        seek="$1" skip="$2" count="$3" 2>/dev/null || fail "cannot write $partial; is its disk full?"
+}
+
+restore_chunks() {
+    while read -r number name; do
+        case $number in *[!0-9]*) continue ;; esac
+        object=$here/chunks/${name%"${name#??}"}/$name.zst${key:+.age}
+        unpack "$object" "$name" "$piece" "$key" ||
+            fail "cannot unpack the chunk at $number MiB: $object is damaged or missing, or the disk is full"
+        put $((number * 1048576)) 0 1048576
+    done <"$manifest"
+}
+
+# restore_segment N
+restore_segment() {
+    while read -r first second third length plain name; do
+        case $first in
+        blob) fetch "$second" "$third" "$length" "$plain" "$name" "$piece" "$key" ;;
+        *)
+            case $1$first$second$third in *[!0-9]*) fail "the index of segment $1 is not valid" ;; esac
+            put $(($1 * 67108864 + first * 512)) $((second * 512)) $((third * 512))
+            ;;
+        esac
+    done <"$piece.segment"
+}
+
+restore_packs() {
+    while read -r word _ _ pack offset length plain name; do
+        [ "$word" = section ] || continue
+        fetch "$pack" "$offset" "$length" "$plain" "$name" "$piece.section" ''
+        while read -r word number _ pack offset length plain name _; do
+            [ "$word" = segment ] || continue
+            fetch "$pack" "$offset" "$length" "$plain" "$name" "$piece.segment" ''
+            restore_segment "$number"
+        done <"$piece.section"
+    done <"$manifest"
 }
 
 case $0 in */*) here=${0%/*} ;; *) here=. ;; esac
@@ -94,16 +151,17 @@ if [ -n "$key" ]; then
     bytes "$secret" 92 && outer=$escapes
 fi
 
-size='' expected='' volume='' taken=''
+format='' size='' expected='' volume='' taken=''
 while read -r word value; do
     case $word in
-    qublk-backup) [ "$value" = 1 ] || fail "$manifest is damaged, or has a later format than this script" ;;
+    qublk-backup) format=$value ;;
     volume) volume=$value ;;
     taken) taken=$value ;;
     size) size=$value ;;
     sha256) expected=$value ;;
     esac
 done <"$manifest"
+case $format in 1 | 2) ;; *) fail "$manifest is damaged, or has a later format than this script" ;; esac
 sum=$(while IFS= read -r line; do
     [ "$line" = "sha256 $expected" ] || printf '%s\n' "$line"
 done <"$manifest" | sha256sum)
@@ -111,18 +169,13 @@ done <"$manifest" | sha256sum)
 [ "${manifest##*/}" = "$taken" ] || fail "$manifest is the backup $volume/$taken under another name"
 
 partial=$image.partial-$$ piece=$image.piece-$$
-trap 'rm -f "$partial" "$piece"' EXIT
+trap 'rm -f "$partial" "$piece" "$piece.blob" "$piece.section" "$piece.segment"' EXIT
 trap 'exit 130' HUP INT TERM
-(set -C && : >"$partial" && : >"$piece") || fail "cannot create $image"
+for file in "$partial" "$piece" "$piece.blob" "$piece.section" "$piece.segment"; do
+    (set -C && : >"$file") || fail "cannot create $image"
+done
 dd if=/dev/null of="$partial" bs=1 seek="$size" 2>/dev/null || fail "cannot make a file of $size bytes"
-while read -r number name; do
-    case $number in *[!0-9]*) continue ;; esac
-    if ! unpack "$name" || [ "$sum" != "$name" ]; then
-        fail "cannot unpack the chunk at $number MiB: $object is damaged or missing, or the disk is full"
-    fi
-    dd if="$piece" of="$partial" bs=1048576 seek="$number" conv=notrunc 2>/dev/null ||
-        fail "cannot write $partial; is its disk full?"
-done <"$manifest"
+if [ "$format" = 1 ]; then restore_chunks; else restore_packs; fi
 dd if=/dev/null of="$partial" conv=notrunc,fsync 2>/dev/null || fail "cannot sync $partial"
 mv "$partial" "$image"
 printf '%s is restored to %s\n' "$volume/$taken" "$2"

@@ -1,3 +1,4 @@
+using Ublk.Cli.Backup;
 using Ublk.Cli.Disk;
 using Ublk.Cli.Service;
 using Ublk.Cli.Snapshot;
@@ -83,7 +84,7 @@ internal static class AdminTables
         ScheduleTables.Warnings(cluster.Volumes, output);
         ServiceTables.Status(cluster.Services, output);
         StandbyTables.Status(cluster.Volumes, output);
-        SnapshotTables.Backups(cluster.Volumes, cluster.Nodes, output);
+        BackupTables.Status(cluster.Volumes, cluster.Nodes, output);
         Jobs(cluster.Jobs, output);
     }
 

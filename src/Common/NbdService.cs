@@ -125,7 +125,9 @@ internal sealed class NbdService
     public async Task StopAsync(TimeSpan limit)
     {
         await _listener.UnbindAsync();
-        if (_address.SocketPath is { } path)
+
+        // Its directory may be gone.
+        if (_address.SocketPath is { } path && Path.Exists(path))
         {
             File.Delete(path);
         }

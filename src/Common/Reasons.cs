@@ -6,7 +6,7 @@ using Ublk.Uring.Native;
 namespace Ublk.Common;
 
 /// <summary>
-/// The words by which a program tells apart failures of one exit code (docs/integrate/api.md). They never
+/// The words by which a program tells apart failures of one exit code (docs/reference/api.md). They never
 /// change.
 /// </summary>
 internal static class Reasons

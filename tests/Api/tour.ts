@@ -148,6 +148,8 @@ async function snapshots() {
   }));
   assert(block.equals(Buffer.from(bytes)));
   await ok(() => api.DELETE("/v1/readings/{reading}", reading));
+  const [cut] = await ok(() => api.POST("/v1/group-readings", { body: { volumes: ["copy"], local: true } }));
+  await ok(() => api.DELETE("/v1/readings/{reading}", { params: { path: { reading: cut.id } } }));
   await ok(() => api.POST("/v1/volumes/{name}/detach", { ...copy, body: {} }));
   await finish(() => api.POST("/v1/rollbacks", { body: { snapshots: ["copy@first"], skipsUndo: true } }));
   await ok(() => api.DELETE("/v1/volumes/{name}/snapshots/{snapshot}", first));

@@ -127,7 +127,19 @@ public sealed partial class StoredReleaseTests : IDisposable
             Assert.Equal(content[volume], await StoredContent.OfAsync(image));
         }
 
-        await alpha.DoAsync("backup", "run", $"{kept}/backups-db", "db");
+        // First an increment in the release's format, and then a backup in the newest.
+        string old = $"{kept}/backups-db", again = $"{kept}/db.again";
+        foreach (int format in (int[])[1, 2])
+        {
+            JsonElement run = (await alpha.DoAsync("backup", "run", old, "db", "--json")).Json;
+            Assert.Equal((format, format == 1),
+                (run.GetProperty("format").GetInt32(), run.Member("parent") is not null));
+            await alpha.DoAsync("backup", "restore", old, "db", again, "--overwrite");
+            Assert.Equal(content["db"], await StoredContent.OfAsync(again));
+            await alpha.DoAsync("backup", "upgrade", old, "--yes");
+        }
+
+        await alpha.DoAsync("backup", "verify", old);
         await alpha.DoAsync("drill", "verify", $"{alpha.Data}/audit");
         await alpha.DoAsync(
             "drill", "verify", $"{alpha.Data}/drills", "--authority", $"{alpha.Data}/authority.pem");

@@ -13,6 +13,7 @@ internal static class Program
     // Lazy: instrumented code has no coverage map until the fuzzer runs.
     private static readonly Dictionary<string, Lazy<IFuzzTarget>> s_targets = new(StringComparer.Ordinal)
     {
+        ["backup"] = new(() => new BackupTarget()),
         ["message"] = new(() => new MessageTarget()),
         ["stream"] = new(() => new StreamTarget()),
         ["metadata"] = new(() => new MetadataTarget()),

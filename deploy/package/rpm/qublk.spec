@@ -18,7 +18,7 @@ AutoReqProv: no
 Requires: libc.so.6(GLIBC_@GLIBC@)(64bit), libm.so.6()(64bit), libssl.so.3()(64bit), bash
 Requires(pre,preun): coreutils, sed
 Recommends: ca-certificates, kmod, xfsprogs
-Suggests: bash-completion, cryptsetup, e2fsprogs, nftables, qemu-img
+Suggests: bash-completion, cryptsetup, e2fsprogs, nbdfuse, nftables, qemu-img
 
 %description
 Ublk keeps a volume as raw images on several hosts, so that a filesystem,

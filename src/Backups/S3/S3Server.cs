@@ -5,6 +5,7 @@ using System.Security.Cryptography.X509Certificates;
 using Polly;
 using Polly.Retry;
 using Ublk.Common;
+using Ublk.Replication.Snapshots;
 
 namespace Ublk.Backups.S3;
 
@@ -65,11 +66,11 @@ internal sealed class S3Server : IDisposable
     /// <param name="method">GET, PUT or DELETE: each may be repeated.</param>
     /// <param name="target">Path and query, escaped.</param>
     /// <param name="body">What a PUT stores.</param>
-    /// <param name="startBytes">How much of its beginning a GET wants; null for all.</param>
+    /// <param name="part">What a GET wants; null for all.</param>
     /// <param name="window">Where each attempt waits for its turn; null to send at once.</param>
     /// <exception cref="S3Exception">Its message says what the server does.</exception>
     public async Task<S3Reply> SendAsync(
-        HttpMethod method, string target, ReadOnlyMemory<byte> body, int? startBytes, S3Window? window,
+        HttpMethod method, string target, ReadOnlyMemory<byte> body, ByteRange? part, S3Window? window,
         CancellationToken cancellationToken)
     {
         int attempts = 0;
@@ -79,7 +80,8 @@ internal sealed class S3Server : IDisposable
         async Task<S3Reply> TryNowAsync(string region, CancellationToken token)
         {
             using HttpRequestMessage request = Signed(method, target, body, region);
-            request.Headers.Range = startBytes is null ? null : new RangeHeaderValue(0, startBytes - 1);
+            request.Headers.Range =
+                part is { } range ? new RangeHeaderValue(range.OffsetBytes, range.EndBytes - 1) : null;
 
             // A server that refuses an upload may hang up without reading it. Asked first, it says why.
             request.Headers.ExpectContinue = attempts++ > 0 && !body.IsEmpty;
@@ -99,8 +101,8 @@ internal sealed class S3Server : IDisposable
                     _region = accepted.IsGood ? _credentials.Region : region;
                 }
 
-                // An empty object has no first byte.
-                if (startBytes is not null && reply.Status == HttpStatusCode.RequestedRangeNotSatisfiable)
+                // The object ends before that part.
+                if (part is not null && reply.Status == HttpStatusCode.RequestedRangeNotSatisfiable)
                 {
                     return new S3Reply(HttpStatusCode.OK, [], HasTag: true, Region: null);
                 }

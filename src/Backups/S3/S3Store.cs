@@ -1,5 +1,7 @@
+using System.Net;
 using System.Runtime.CompilerServices;
 using Ublk.Common;
+using Ublk.Replication.Snapshots;
 
 namespace Ublk.Backups.S3;
 
@@ -35,10 +37,10 @@ internal sealed class S3Store : IObjectStore
             ExitCode.Usage, $"{parsed} needs --credentials-file FILE, with {S3Credentials.Form}")), time);
     }
 
-    public async Task<byte[]?> GetAsync(string key, int? startBytes, CancellationToken cancellationToken)
+    public async Task<byte[]?> GetAsync(string key, ByteRange? part, CancellationToken cancellationToken)
     {
         S3Reply reply = await SendAsync(
-            $"read {key}", HttpMethod.Get, PathOf(key), default, startBytes, cancellationToken);
+            $"read {key}", HttpMethod.Get, PathOf(key), default, part, cancellationToken);
         if (!reply.IsGood)
         {
             return null;
@@ -46,7 +48,9 @@ internal sealed class S3Store : IObjectStore
 
         if (reply.HasTag)
         {
-            return reply.Body;
+            // A server may ignore the range.
+            return part is { } range && reply.Status == HttpStatusCode.OK
+                ? [.. reply.Body.Skip((int)range.OffsetBytes).Take((int)range.LengthBytes)] : reply.Body;
         }
 
         throw Failure($"read {key}", $"sends no ETag; {S3Reply.NotS3}");
@@ -102,14 +106,15 @@ internal sealed class S3Store : IObjectStore
         '/', $"/{_address.Bucket}/{_address.Prefix}{key}".Split('/').Select(Uri.EscapeDataString));
 
     private async Task<S3Reply> SendAsync(
-        string what, HttpMethod method, string target, ReadOnlyMemory<byte> body, int? startBytes,
+        string what, HttpMethod method, string target, ReadOnlyMemory<byte> body, ByteRange? part,
         CancellationToken token)
     {
         // The renewal of a lock must not wait behind the chunks.
-        bool isChunk = target.StartsWith(PathOf(BackupRepository.Chunks), StringComparison.Ordinal);
+        bool isChunk = target.StartsWith(PathOf(BackupRepository.Chunks), StringComparison.Ordinal) ||
+            target.StartsWith(PathOf(BackupRepository.Packs), StringComparison.Ordinal);
         try
         {
-            return await _server.SendAsync(method, target, body, startBytes, isChunk ? _window : null, token);
+            return await _server.SendAsync(method, target, body, part, isChunk ? _window : null, token);
         }
         catch (S3Exception e)
         {

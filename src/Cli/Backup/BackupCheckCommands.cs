@@ -22,12 +22,13 @@ internal sealed class BackupCheckCommands
 
     private readonly Option<bool> _quick = new("--quick")
     {
-        Description = "Only check the manifests, and that each chunk is there; needs no key",
+        Description = "Only check the manifests, and that each chunk or pack is there; needs no key",
     };
 
     private readonly Option<bool> _restore = new("--restore")
     {
-        Description = "Test a restore to a scratch file, and compare each chunk",
+        Description =
+            "Test a restore to a scratch file, and compare its bytes; a group is restored as a whole",
     };
 
     private readonly Option<string?> _check = new("--check")
@@ -86,7 +87,7 @@ internal sealed class BackupCheckCommands
 
     public Command Verify() => RepositorySession.Of(
         new Verb("verify", "Read backups and report which are damaged",
-            "The next 'backup run' stores damaged chunks again, if the volume still has their data.",
+            "The next 'backup run' stores damaged data again, if the volume still has it.",
             examples: ["backup verify /mnt/backup", "backup verify /mnt/backup db --restore"])
         {
             _backup, KeyFile, _quick, _restore, _check, _scratch, _record, Wait,
@@ -123,6 +124,12 @@ internal sealed class BackupCheckCommands
                     }),
                     "CLAIM", [.. states.Select(one => one.Claim)]);
                 TellOrigins(states, output);
+                foreach (string group in states.Where(one => one.Group is not null)
+                    .Select(one => Phrase.And(one.Group!)).Distinct(StringComparer.Ordinal))
+                {
+                    output.Say($"The backups of {group} that have the same time are of one moment.");
+                }
+
                 foreach (BackupState damaged in states.Where(one => !one.IsWhole))
                 {
                     output.Say($"{damaged.Backup}: {damaged.Problem}");
@@ -171,7 +178,8 @@ internal sealed class BackupCheckCommands
                 Repository = address, IsTrial = true, Backup = backup, Problem = problem,
             };
             if (cluster is not null &&
-                await session.RecordAsync(cluster, BackupNames.VolumeOf(named!), outcome) is { } why)
+                await session.RecordAsync(
+                    cluster, BackupNames.VolumeOf(backup ?? named!), outcome) is { } why)
             {
                 session.Remark($"'qublk status' will not show this trial: {why}");
             }
@@ -193,8 +201,12 @@ internal sealed class BackupCheckCommands
         }
 
         BackupState[] damaged = [.. states.Where(one => !one.IsWhole)];
-        await RecordAsync(
-            states is [var tried] ? tried.Backup : null, damaged is [var bad] ? bad.Problem : null);
+        foreach (BackupState tried in states)
+        {
+            // A group is of use only as a whole.
+            await RecordAsync(tried.Backup, tried.Problem ?? damaged.FirstOrDefault()?.Problem);
+        }
+
         if (damaged.Length > refusals.Count)
         {
             string problem = damaged is [var only]
@@ -268,20 +280,19 @@ internal sealed class BackupCheckCommands
         RepositorySession session, BackupRepository repository, Attendance attendance, string? check,
         IReadOnlyList<string> names, List<string> refusals)
     {
-        string scratch = session.Value(_scratch) ??
-            (Environment.GetEnvironmentVariable("TMPDIR") is { Length: > 0 } usual ? usual : "/var/tmp");
-        var trial = new TrialRestore(repository, scratch, check, attendance);
+        var trial = new TrialRestore(repository, session.Value(_scratch) ?? UsualScratch, check, attendance);
         List<BackupState> states = [];
-        foreach (string name in names)
+        foreach (string name in names.Where(name => !states.Exists(one => one.Backup == name)))
         {
-            (BackupState state, string? refusal) = await trial.RunAsync(name, session.Ended);
-            if (refusal is not null)
+            foreach ((BackupState state, string? refusal) in await trial.RunAsync(name, session.Ended))
             {
-                state = state with { Problem = $"it was restored, but its check failed: {refusal}" };
-                refusals.Add($"backup {name} was restored, but its check failed: {refusal}");
+                states.Add(refusal is null ? state
+                    : state with { Problem = $"it was restored, but its check failed: {refusal}" });
+                if (refusal is not null)
+                {
+                    refusals.Add($"backup {state.Backup} was restored, but its check failed: {refusal}");
+                }
             }
-
-            states.Add(state);
         }
 
         return states;

@@ -1,5 +1,7 @@
 using System.CommandLine;
+using Ublk.Cli.Backup.Recovery;
 using Ublk.Cli.Help;
+using Ublk.Cli.Mounts;
 using Ublk.Cli.Snapshot;
 
 namespace Ublk.Cli.Backup;
@@ -17,9 +19,12 @@ internal static class BackupCommands
             BackupCheckCommands.List(names),
             new BackupCheckCommands().Verify(),
             new BackupRestoreCommand().Build(),
+            MountCommands.OfBackup(),
+            new RecoverCommand().Build(),
             new BackupPruneCommand(names).Build(),
             BackupProtectCommands.Protect(),
             BackupProtectCommands.Unprotect(),
+            BackupUpgradeCommand.Build(),
             DiffCommand.Build(names),
             new BackupScheduleCommands(names).Build(),
         };

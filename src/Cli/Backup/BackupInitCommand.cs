@@ -32,6 +32,12 @@ internal sealed class BackupInitCommand
         HelpName = "FILE",
     };
 
+    private readonly Option<int> _format = new("--format")
+    {
+        Description = "The repository's format; releases before 0.5 know only 1", HelpName = "1|2",
+        DefaultValueFactory = _ => CheckedText.NewestFormat,
+    };
+
     public Command Build() => RepositorySession.Of(
         new Verb("init", "Create a repository for backups",
             examples:
@@ -40,7 +46,7 @@ internal sealed class BackupInitCommand
                 "backup init /mnt/backup --key-file restore.key --naming-key-file naming.key",
             ])
         {
-            _keyFile, _recipients, _namingKeyFile, Idempotency.IfNotExists,
+            _keyFile, _recipients, _namingKeyFile, _format, Idempotency.IfNotExists,
         },
         "no repository was made", RunAsync);
 
@@ -72,7 +78,7 @@ internal sealed class BackupInitCommand
         RepositorySession session, bool isNew, IObjectStore store, RepositoryConfig config,
         params string[] advice) => session.Output.Answer(
         isNew, new InitReport(
-            store.Address, config.IsEncrypted, [.. config.Recipients.Select(key => $"{key}")]),
+            store.Address, config.IsEncrypted, [.. config.Recipients.Select(key => $"{key}")], config.Format),
         BackupJson.Default.InitReport, (report, output) =>
         {
             output.Say($"repository {report.Repository} {(isNew ? "is ready" : "exists already")}; it is " +
@@ -93,6 +99,7 @@ internal sealed class BackupInitCommand
             "add --key-file FILE or --recipient KEY");
         RefuseIf(keyFile is not null && Path.GetFullPath(keyFile) == Path.GetFullPath(namingFile!),
             "the restore key and the naming key need a file each");
+        RefuseIf(session.Value(_format) is < 1 or > CheckedText.NewestFormat, "--format is 1 or 2");
         using IObjectStore store = session.OpenStore();
         RefuseIf(File.Exists(store.Address),
             $"{store.Address} is a file",
@@ -118,8 +125,16 @@ internal sealed class BackupInitCommand
         NamingKey? naming = namingFile is null ? null : NamingKeyOf(namingFile, hasNaming);
         if (await BackupRepository.LookAsync(store, session.Ended) is { } found)
         {
-            bool isSame = found.Recipients.ToHashSet().SetEquals(recipients) &&
-                (naming is null || found.IsSignedBy(naming));
+            bool hasRecipients = found.Recipients.ToHashSet().SetEquals(recipients);
+            if (hasRecipients && keyFile is not null && !hasNaming && session.Value(Idempotency.IfNotExists))
+            {
+                using BackupRepository repository = await session.OpenAsync();
+                await repository.UnlockReadingAsync(keyFile, session.Ended);
+                repository.NamingKey!.WriteFile(namingFile!);
+                return Answer(session, false, store, found, $"its naming key is in {namingFile} again");
+            }
+
+            bool isSame = hasRecipients && (naming is null || found.IsSignedBy(naming));
             return isSame && session.Value(Idempotency.IfNotExists) ? Answer(session, false, store, found)
                 : throw new CommandException(ExitCode.Busy, $"{store.Address} is a repository already" +
                     (isSame ? "" : $", {(found.IsEncrypted ? "with other keys" : "without encryption")}"),
@@ -133,7 +148,8 @@ internal sealed class BackupInitCommand
             naming?.WriteFile(namingFile!);
         }
 
-        RepositoryConfig config = await BackupRepository.CreateAsync(store, recipients, naming);
+        RepositoryConfig config =
+            await BackupRepository.CreateAsync(store, recipients, naming, session.Value(_format));
         string next = $"back up with: qublk backup run {ShellWord.Quote(store.Address)} VOLUME" +
             (session.Value(CredentialsFile) is { } file
                 ? $" --credentials-file {ShellWord.Quote(file)}" : "") +

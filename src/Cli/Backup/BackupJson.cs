@@ -1,10 +1,16 @@
 using System.Text.Json.Serialization;
 using Ublk.Backups;
+using Ublk.Cli.Backup.Recovery;
+using Ublk.Cli.Mounts;
 
 namespace Ublk.Cli.Backup;
 
 /// <summary>The result of 'backup init'.</summary>
-internal sealed record InitReport(string Repository, bool IsEncrypted, IReadOnlyList<string> Recipients);
+internal sealed record InitReport(
+    string Repository, bool IsEncrypted, IReadOnlyList<string> Recipients, int Format);
+
+/// <summary>The result of 'backup upgrade'.</summary>
+internal sealed record UpgradeReport(string Repository, int Format);
 
 /// <summary>The result of 'backup list' and 'backup verify'.</summary>
 /// <param name="Repository">Its address.</param>
@@ -31,6 +37,9 @@ internal sealed record LostRange(long OffsetBytes, long LengthBytes);
     PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
 [JsonSerializable(typeof(InitReport))]
+[JsonSerializable(typeof(UpgradeReport))]
+[JsonSerializable(typeof(RecoveryPlan))]
+[JsonSerializable(typeof(MountReport))]
 [JsonSerializable(typeof(RunReport))]
 [JsonSerializable(typeof(BackupsReport))]
 [JsonSerializable(typeof(RestoreReport))]

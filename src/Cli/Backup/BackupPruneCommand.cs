@@ -37,20 +37,21 @@ internal sealed class BackupPruneCommand(CompletionNames names)
 
     private readonly Option<string[]> _delete = new("--delete")
     {
-        Description = "Delete this backup, VOLUME/TIME, even if it is damaged or protected; may be repeated",
+        Description = "Delete this backup, VOLUME/TIME, and the others of its group, even if it is " +
+            "damaged or protected; may be repeated",
         HelpName = "BACKUP",
     };
 
     private readonly Option<bool> _unfinished = new("--unfinished")
     {
-        Description = "Also delete the chunks that no manifest names, such as those of unfinished runs",
+        Description = "Also delete the data that no manifest names, such as that of unfinished runs",
     };
 
     private readonly Option<bool> _dryRun =
         new("--dry-run") { Description = "Only say what would be deleted" };
 
-    // Only the daemon gives these, to describe the schedule for which the command runs.
-    private readonly Option<string?> _schedule = new("--schedule") { Hidden = true };
+    // Only the daemon gives these, to describe the schedules for which the command runs.
+    private readonly Option<string[]> _schedule = new("--schedule") { Hidden = true };
     private readonly Option<int?> _scheduleHours = new("--schedule-hours") { Hidden = true };
 
     public Command Build()
@@ -58,7 +59,7 @@ internal sealed class BackupPruneCommand(CompletionNames names)
         _volume.CompletionSources.Add(_ => names.Volumes);
         return RepositorySession.Of(
             new Verb("prune", "Delete old backups and free their space",
-                "The command deletes the backups that no --keep option selects, and the chunks that only " +
+                "The command deletes the backups that no --keep option selects, and the data that only " +
                 "they need. Without a --keep option, it keeps all backups.",
                 examples: ["backup prune /mnt/backup --keep-daily 7 --keep-weekly 4 --dry-run"],
                 groups: s_pruneGroups)
@@ -66,7 +67,7 @@ internal sealed class BackupPruneCommand(CompletionNames names)
                 _volume, _counts[0], _counts[4], _counts[1], _counts[2], _counts[3], _counts[5], _delete,
                 _unfinished, _dryRun, Wait, AdminVerb.Yes, _schedule, _scheduleHours,
             },
-            "the backups that are left have all their chunks. To finish, repeat the command. Chunks that " +
+            "the backups that are left have all their data. To finish, repeat the command. Objects that " +
             "belong to no backup then stay; if no manifest is missing, --unfinished deletes them", RunAsync);
     }
 
@@ -96,11 +97,11 @@ internal sealed class BackupPruneCommand(CompletionNames names)
 
         output.Say(
             $"{verb} {report.Deleted.Count} of {report.Deleted.Count + report.Kept.Count} backups, and " +
-            $"{report.DeletedChunks} chunks of {Sizes.Format(report.FreedBytes)}");
+            $"{report.DeletedChunks} chunks or packs of {Sizes.Format(report.FreedBytes)}");
         if (report.UnfinishedBytes > 0)
         {
-            output.Say($"{Sizes.Format(report.UnfinishedBytes)} of chunks belong to no backup, and stay. " +
-                "If no manifest is missing, --unfinished deletes them");
+            output.Say($"{Sizes.Format(report.UnfinishedBytes)} of data belongs to no backup, and stays. " +
+                "If no manifest is missing, --unfinished deletes it");
         }
     }
 
@@ -116,7 +117,10 @@ internal sealed class BackupPruneCommand(CompletionNames names)
             "give a count above 0, or use --delete");
         var request = new PruneRequest(
             session.Parse.GetValue(_volume)?.TrimEnd('/'), keep, session.Value(_delete) ?? [],
-            session.Value(_unfinished)) { Owner = BackupOwner.Parse(session.Value(_schedule)) };
+            session.Value(_unfinished))
+        {
+            Owners = [.. (session.Value(_schedule) ?? []).Select(BackupOwner.Parse).OfType<BackupOwner>()],
+        };
         bool isDryRun = session.Value(_dryRun);
         bool asks =
             !isDryRun && !session.Value(AdminVerb.Yes) && (keep is not null || request.Delete.Count > 0);
@@ -133,17 +137,11 @@ internal sealed class BackupPruneCommand(CompletionNames names)
             if (plan.Deleted.Count > 0)
             {
                 Show(plan, session.Output);
-                session.Output.Ask("type 'yes' to continue: ");
-                string? answer = await Task.Run(session.Context.Input.ReadLine, session.Ended)
-                    .WaitAsync(session.Ended);
-                if (answer?.Trim() != "yes")
-                {
-                    throw new CommandException(ExitCode.Failure, "that is not 'yes'; nothing was done");
-                }
+                await session.ConfirmAsync("these backups will be deleted");
             }
 
             // Exactly what was shown, whatever has been backed up meanwhile.
-            request = request with { Volume = null, Keep = null, Delete = plan.Deleted };
+            request = request with { Volume = null, Keep = null, Owners = [], Delete = plan.Deleted };
         }
 
         PruneReport report = await PruneAsync(request, isDryRun);

@@ -8,12 +8,20 @@ using Ublk.Node.Snapshots.Scheduling;
 
 namespace Ublk.Cli.Backup;
 
-/// <summary>Backs up a volume or a snapshot.</summary>
+/// <summary>Backs up volumes or their snapshots.</summary>
 internal sealed class BackupRunCommand(CompletionNames names)
 {
-    private readonly Argument<string> _source = new("VOLUME")
+    private readonly Argument<string?> _source = new("VOLUME")
     {
-        Description = "The volume as it is now, or VOLUME@NAME for a snapshot",
+        Description =
+            "The volume as it is now, or VOLUME@NAME for a snapshot. Several volumes, with commas " +
+            "between them, are backed up at one moment",
+        Arity = ArgumentArity.ZeroOrOne,
+    };
+
+    private readonly Option<string?> _service = new("--service")
+    {
+        Description = "Back up all volumes of this service at one moment", HelpName = "NAME",
     };
 
     private readonly Option<bool> _freeze = new("--freeze")
@@ -29,13 +37,13 @@ internal sealed class BackupRunCommand(CompletionNames names)
 
     private readonly Option<bool> _full = new("--full")
     {
-        Description = "Read all data, not only what has changed; chunks that the repository has are not " +
-            "stored again",
+        Description = "Read all data, not only what has changed; chunks and packs that the repository has " +
+            "are not stored again",
     };
 
     private readonly Option<bool> _rewrite = new("--rewrite")
     {
-        Description = "Read all data and store all its chunks again, which repairs damaged ones",
+        Description = "Read all data and store all of it again, which repairs damaged chunks and packs",
     };
 
     private readonly Option<bool> _protect = new("--protect")
@@ -46,26 +54,28 @@ internal sealed class BackupRunCommand(CompletionNames names)
     private readonly Option<string?> _node =
         names.NodeOption("Node whose replica is read (default: the cluster chooses)");
 
-    // Only the daemon gives it, to name the schedule for which the command runs.
-    private readonly Option<string?> _schedule = new("--schedule") { Hidden = true };
+    // Only the daemon gives it, to name each volume's schedule for which the command runs.
+    private readonly Option<string[]> _schedule = new("--schedule") { Hidden = true };
 
     public Command Build()
     {
         _source.CompletionSources.Add(_ => names.Volumes.Concat(names.Snapshots));
         return RepositorySession.Of(
-            new Verb("run", "Back up a volume",
+            new Verb("run", "Back up a volume, or several at one moment",
                 "The volume stays in use. The command reads only what has changed since the volume's last " +
                 "backup.",
                 examples:
                 [
                     "backup run /mnt/backup db",
+                    "backup run /mnt/backup db,db-log",
                     "backup run s3://backups/shop db@monday --credentials-file s3.conf",
                 ])
             {
-                _source, RepositoryOptions.NamingKeyFile, _freeze, _local, _node, _full, _rewrite, _protect,
-                RepositoryOptions.Wait, _schedule,
+                _source, _service, RepositoryOptions.NamingKeyFile, _freeze, _local, _node, _full, _rewrite,
+                _protect, RepositoryOptions.Wait, _schedule,
             }.AsksDaemon(),
-            "there is no new backup; the next run does not store again what this one has stored", RunAsync);
+            "there is no new backup; the next run reuses what this one has stored, if that is unchanged",
+            RunAsync);
     }
 
     private static void Show(RunReport report, Output output)
@@ -74,36 +84,77 @@ internal sealed class BackupRunCommand(CompletionNames names)
             (report.IsProtected ? ", and is protected" : ""));
         output.Row("read", $"{Sizes.Format(report.ReadBytes)} in {report.Seconds:0.0} s: " +
             (report.Parent is { } since ? $"the increment since {since}" : $"all data, as {report.WhyFull}"));
-        output.Row("stored", $"{Sizes.Format(report.StoredBytes)} in {report.StoredChunks} new chunks" +
+        output.Row("stored", $"{Sizes.Format(report.StoredBytes)} in {report.StoredChunks} new " +
+            (report.Format == 1 ? "chunks" : "packs") +
             (report.MendedChunks > 0 ? $", {report.MendedChunks} of them in place of damaged ones" : ""));
         output.Row("holds", $"{Sizes.Format(report.DataBytes)} of data in {Sizes.Format(report.SizeBytes)}");
+        foreach (RunReport other in report.Others ?? [])
+        {
+            Show(other, output);
+        }
+    }
+
+    private static async Task RecordAsync(RepositorySession session, AdminClient cluster, RunReport report)
+    {
+        string volume = BackupNames.VolumeOf(report.Backup);
+        var outcome =
+            new BackupOutcome { Repository = report.Repository, Backup = report.Backup, At = report.TakenAt };
+
+        // An older daemon refuses a member that it does not know.
+        BackupOutcome sized = outcome with { DataBytes = report.DataBytes };
+        if (await session.RecordAsync(cluster, volume, sized) is not null &&
+            await session.RecordAsync(cluster, volume, outcome) is { } why)
+        {
+            session.Remark($"the backup is good, but 'qublk status' will not show it: {why}");
+        }
+    }
+
+    // One request for each volume. All have the same options, and the same snapshot or none.
+    private async Task<ReadingRequest[]> RequestsAsync(RepositorySession session, AdminClient cluster)
+    {
+        (string? text, string? service) = (session.Parse.GetValue(_source), session.Value(_service));
+        RepositoryOptions.RefuseIf(
+            text is null == service is null, "name a volume, or a service with --service");
+        text ??= string.Join(',', (await cluster.CallAsync(ServiceApi.Service.For(service!), session.Ended))
+            .Volumes.Select(one => one.Volume));
+        ReadingRequest[] sources = [.. text.Split(',').Select(SnapshotRules.Source)];
+        string? snapshot = sources[^1].Snapshot;
+        RepositoryOptions.RefuseIf(sources.Any(one => (one.Snapshot ?? snapshot) != snapshot),
+            "the volumes of a group have one snapshot, or none", "write it last, as in db,db-log@monday");
+        _ = SnapshotRules.Checked(new GroupReadingRequest([.. sources.Select(one => one.Volume)]));
+        return Array.ConvertAll(sources, source => SnapshotRules.Checked(source with
+        {
+            Snapshot = snapshot, Freeze = session.Value(_freeze), Local = session.Value(_local),
+            Node = session.Value(_node),
+        }));
     }
 
     private async Task<int> RunAsync(RepositorySession session)
     {
-        ReadingRequest source = SnapshotRules.Source(session.Parse.GetRequiredValue(_source));
-        ReadingRequest request = SnapshotRules.Checked(source with
-        {
-            Freeze = session.Value(_freeze), Local = session.Value(_local), Node = session.Value(_node),
-        });
         using AdminClient cluster = AdminVerb.ClientOf(session.Parse, session.Context.Time);
-        var outcome =
-            new BackupOutcome { Repository = session.Parse.GetRequiredValue(RepositoryOptions.Repository) };
-        RunReport report;
+        ReadingRequest[] requests = await RequestsAsync(session, cluster);
+        string address = session.Parse.GetRequiredValue(RepositoryOptions.Repository);
+        IReadOnlyList<RunReport> reports;
         try
         {
             IObjectStore store = session.OpenStore();
-            outcome = outcome with { Repository = store.Address };
+            address = store.Address;
             ObjectStores.RequireLasting(store);
             using BackupRepository repository = await session.OpenAsync(store);
-            report = await BackUpAsync(session, repository, cluster, request);
+            repository.UnlockWriting(session.Value(RepositoryOptions.NamingKeyFile));
+            reports = await session.AttendAsync("backing up", repository, LockKind.Run, (attendance, held) =>
+                BackUpAsync(session, cluster, requests, new BackupRun(repository, held, attendance)
+                {
+                    ReadsAll = session.Value(_full), Rewrites = session.Value(_rewrite),
+                    Protects = session.Value(_protect),
+                }));
         }
         catch (Exception failure)
             when (ExitCodes.Of(failure) is not null && !session.Ended.IsCancellationRequested)
         {
-            _ = await session.RecordAsync(
-                cluster, request.Volume, outcome with { Problem = failure.Message });
-            if (failure is StoreFullException && session.Value(_schedule) is not null)
+            var outcome = new BackupOutcome { Repository = address, Problem = failure.Message };
+            _ = await Task.WhenAll(requests.Select(one => session.RecordAsync(cluster, one.Volume, outcome)));
+            if (failure is StoreFullException && session.Value(_schedule) is [_, ..])
             {
                 _ = session.Output.Fail(ExitCode.Failure, failure.Message);
                 return ChildCommand.RepositoryFullCode;
@@ -112,54 +163,55 @@ internal sealed class BackupRunCommand(CompletionNames names)
             throw;
         }
 
-        outcome = outcome with { Backup = report.Backup, At = report.TakenAt };
-
-        // An older daemon refuses a member that it does not know.
-        if (await session.RecordAsync(
-            cluster, request.Volume, outcome with { DataBytes = report.DataBytes }) is not null &&
-            await session.RecordAsync(cluster, request.Volume, outcome) is { } why)
+        foreach (RunReport report in reports)
         {
-            session.Remark($"the backup is good, but 'qublk status' will not show it: {why}");
+            await RecordAsync(session, cluster, report);
         }
 
-        if (request.Snapshot is not null && !report.IsProtected)
+        if (requests[0].Snapshot is not null && !reports[0].IsProtected)
         {
             session.Remark("This backup has the snapshot's date, so the next prune may delete it. To keep " +
-                $"it: qublk backup protect {session.Word} {report.Backup}");
+                $"it: qublk backup protect {session.Word} {reports[0].Backup}");
         }
 
-        return session.Output.Answer(isChanged: true, report, BackupJson.Default.RunReport, Show);
+        return session.Output.Answer(
+            isChanged: true, reports[0] with { Others = reports.Count > 1 ? [.. reports.Skip(1)] : null },
+            BackupJson.Default.RunReport, Show);
     }
 
     // The cut comes last, as it costs space on a node for as long as it is open.
-    private Task<RunReport> BackUpAsync(
-        RepositorySession session, BackupRepository repository, AdminClient cluster, ReadingRequest request)
+    private async Task<IReadOnlyList<RunReport>> BackUpAsync(
+        RepositorySession session, AdminClient cluster, ReadingRequest[] requests, BackupRun run)
     {
-        repository.UnlockWriting(session.Value(RepositoryOptions.NamingKeyFile));
-        return session.AttendAsync("backing up", repository, LockKind.Run, async (attendance, held) =>
+        List<BackupSource> sources = [];
+        foreach ((int place, ReadingRequest request) in requests.Index())
         {
             VolumeView volume = await cluster.CallAsync(VolumeApi.Volume.For(request.Volume), session.Ended);
-            SnapshotReading reading =
-                await SnapshotReading.OpenAsync(cluster, request, attendance.Time, session.Ended);
-            await using (reading)
+            sources.Add(new BackupSource(request.Volume, TakenAt: default, Snapshot: request.Snapshot)
             {
-                ReadingView view = reading.View;
-                var source = new BackupSource(
-                    request.Volume, view.TakenAt, view.Consistency == SnapshotConsistency.Frozen,
-                    request.Snapshot) { Owner = BackupOwner.Parse(session.Value(_schedule)) };
-                try
-                {
-                    return await new BackupRun(repository, held, attendance)
+                Owner = BackupOwner.Parse(session.Value(_schedule)?.ElementAtOrDefault(place)),
+                Settings = BackedUpSettings.Of(volume),
+                Policies = (await BackedUpPolicies.OfAsync(volume, cluster, session.Ended)).ToText(),
+            });
+        }
+
+        await using GroupReading group =
+            await GroupReading.OpenAsync(cluster, requests, session.Context.Time, session.Ended);
+        try
+        {
+            return await run.RunAsync(
+                [
+                    .. group.Readings.Zip(sources, (reading, source) => new BackupInput(reading, source with
                     {
-                        Rewrites = session.Value(_rewrite), Protects = session.Value(_protect),
-                        Settings = BackedUpSettings.Of(volume),
-                    }.RunAsync(reading, source, session.Value(_full), session.Ended);
-                }
-                catch (IOException lost) when (lost.InnerException is CommandException)
-                {
-                    throw new IOException($"{lost.Message}; a new run reuses what this one has stored", lost);
-                }
-            }
-        });
+                        TakenAt = group.TakenAt,
+                        IsFrozen = reading.View.Consistency == SnapshotConsistency.Frozen,
+                    })),
+                ],
+                session.Ended);
+        }
+        catch (IOException lost) when (lost.InnerException is CommandException)
+        {
+            throw new IOException($"{lost.Message}; a new run reuses what this one has stored", lost);
+        }
     }
 }

@@ -36,7 +36,7 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
     private async Task<int> ChangeAsync(
         AdminSession session, string volume, BackupScheduleSettings? schedule)
     {
-        VolumeView? before = await session.BeforeAsync(
+        VolumeView? before = await Idempotency.FindAsync(
             () => session.Cluster.CallAsync(VolumeApi.Volume.For(volume), session.Ended));
         VolumeView after = await (schedule is null
             ? session.Cluster.CallAsync(SnapshotApi.UnscheduleBackups.For(volume), session.Ended)
@@ -45,8 +45,9 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
             before?.BackupSchedule != after.BackupSchedule, after, AdminJson.Default.VolumeView,
             (view, output) => output.Say(view.BackupSchedule is not { } set
                 ? $"volume {volume} has no backup schedule; {_named.Remains()}"
-                : $"volume {volume} is backed up {SnapshotTables.Describe(set)}\n{_named.TakesOver()}\n" +
-                    "a new schedule makes its first backup at once; see 'qublk status'"));
+                : $"volume {volume} is backed up {SnapshotTables.Describe(set)}\n" +
+                    (BackupScheduleOptions.EndOf(before?.BackupSchedule, set, volume) ?? _named.TakesOver()) +
+                    "\na new schedule makes its first backup at once; see 'qublk status'"));
     }
 
     private static void Print(VolumeView volume, IReadOnlyList<NodeView> nodes, Output output)
@@ -64,20 +65,12 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
                 SnapshotSchedule = null, ScheduledSnapshots = null, Snapshots = null, Schedules = named,
             },
             output);
-        if (ScheduleNotice.Of(volume, nodes) is { } notice)
+        foreach (NamedSchedule one in ScheduleNotice.SchedulesOf(volume))
         {
-            output.Say(notice);
-        }
-        else if (volume.BackupSchedule is { } schedule)
-        {
-            output.Say($"to set it again, on node {schedule.Node}:");
-            output.Say($"  {BackupScheduleOptions.LineOf(volume.Name, schedule)}");
-        }
-
-        foreach (NamedSchedule one in named)
-        {
-            output.Say($"to set schedule {one.Name} again, on a node that has the repository:");
-            output.Say($"  {BackupScheduleOptions.LineOf(NamedScheduleOptions.WordsOf(one), one.Backups!)}");
+            string what = one.Name is null ? "it" : $"schedule {one.Name}";
+            output.Say(ScheduleNotice.Of(volume, one, nodes) ??
+                $"to set {what} again, on node {one.Backups!.Node}:\n  " +
+                $"{BackedUpPolicies.LineOf(one, volume.Name)}");
         }
     }
 
@@ -109,8 +102,9 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
             {
                 VolumeView found = await session.Cluster.CallAsync(
                     VolumeApi.Volume.For(session.Value(volume)), session.Ended);
-                IReadOnlyList<NodeView> nodes = found.BackupSchedule is null || session.Output.IsJson ? []
-                    : await session.Cluster.CallAsync(NodeApi.Nodes, session.Ended);
+                bool needsNodes = ScheduleNotice.SchedulesOf(found).Any() && !session.Output.IsJson;
+                IReadOnlyList<NodeView> nodes =
+                    !needsNodes ? [] : await session.Cluster.CallAsync(NodeApi.Nodes, session.Ended);
                 return session.Answer(
                     found, AdminJson.Default.VolumeView, (view, output) => Print(view, nodes, output));
             });

@@ -68,6 +68,28 @@ internal sealed class BackupScheduleOptions
             File("--credentials-file", schedule.CredentialsFile);
     }
 
+    /// <summary>Says that a schedule has replaced one with another repository; null if it has not.</summary>
+    /// <param name="volumes">The words that say what the former one was for, without a name.</param>
+    public static string? EndOf(
+        BackupScheduleSettings? former, BackupScheduleSettings? next, string volumes) =>
+        former is null || former.Repository == next?.Repository ? null
+            : $"warning: this ends the backups to {former.Repository}; those that exist stay. To go on " +
+                $"with them as well:\n  {LineOf($"{volumes} --name NAME", former)}";
+
+    /// <summary>Refuses a schedule that would fail every night on this host.</summary>
+    public static async Task RequireUsableAsync(
+        BackupScheduleSettings schedule, TimeProvider time, CancellationToken ended)
+    {
+        IObjectStore store = ObjectStores.Open(schedule.Repository, schedule.CredentialsFile, time);
+        ObjectStores.RequireLasting(store);
+        using BackupRepository repository = await BackupRepository.OpenAsync(store, ended);
+        repository.UnlockWriting(schedule.NamingKeyFile);
+        if (schedule.TrialRestore)
+        {
+            await repository.UnlockReadingAsync(schedule.KeyFile, ended);
+        }
+    }
+
     public void AddTo(Command command) => Array.ForEach(
         (Option[])
         [
@@ -77,7 +99,7 @@ internal sealed class BackupScheduleOptions
         ],
         command.Options.Add);
 
-    /// <summary>The schedule, with absolute paths. What would fail every night is refused now.</summary>
+    /// <summary>The schedule, with absolute paths.</summary>
     public async Task<BackupScheduleSettings> ReadAsync(AdminSession session)
     {
         string? PathOf(Option<string?> option) =>
@@ -99,14 +121,7 @@ internal sealed class BackupScheduleOptions
             NamingKeyFile = PathOf(RepositoryOptions.NamingKeyFile),
             CredentialsFile = PathOf(RepositoryOptions.CredentialsFile),
         });
-        ObjectStores.RequireLasting(store);
-        using BackupRepository repository = await BackupRepository.OpenAsync(store, session.Ended);
-        repository.UnlockWriting(schedule.NamingKeyFile);
-        if (schedule.TrialRestore)
-        {
-            await repository.UnlockReadingAsync(schedule.KeyFile, session.Ended);
-        }
-
+        await RequireUsableAsync(schedule, session.Context.Time, session.Ended);
         return schedule;
     }
 

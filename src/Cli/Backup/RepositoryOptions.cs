@@ -41,6 +41,10 @@ internal static class RepositoryOptions
             : Math.Min(ArgumentParsers.Duration(result), int.MaxValue),
     };
 
+    /// <summary>The directory for large temporary files, unless the operator names another.</summary>
+    public static string UsualScratch =>
+        Environment.GetEnvironmentVariable("TMPDIR") is { Length: > 0 } usual ? usual : "/var/tmp";
+
     /// <summary>Refuses options that contradict each other.</summary>
     public static void RefuseIf(bool isWrong, string problem, string? advice = null)
     {

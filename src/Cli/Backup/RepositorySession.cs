@@ -75,6 +75,24 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
         }
     }
 
+    /// <summary>Has the operator confirm something, unless --yes was given.</summary>
+    /// <exception cref="CommandException">It is not confirmed.</exception>
+    public async Task ConfirmAsync(string what)
+    {
+        if (Value(AdminVerb.Yes))
+        {
+            return;
+        }
+
+        RepositoryOptions.RefuseIf(!Context.HasOperator || Output.IsJson,
+            what, "this command cannot ask for confirmation here, so it needs --yes");
+        Output.Ask($"{what}; type 'yes' to continue: ");
+        if ((await Task.Run(Context.Input.ReadLine, Ended).WaitAsync(Ended))?.Trim() != "yes")
+        {
+            throw new CommandException(ExitCode.Failure, "that is not 'yes'; nothing was done");
+        }
+    }
+
     /// <summary>Does work, with a progress bar on a terminal.</summary>
     public async Task<T> AttendAsync<T>(
         string title, BackupRepository repository, Func<Attendance, Task<T>> work)

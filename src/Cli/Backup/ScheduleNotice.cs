@@ -9,10 +9,18 @@ namespace Ublk.Cli.Backup;
 /// </summary>
 internal static class ScheduleNotice
 {
-    /// <summary>The notice about a volume's schedule; null if its node is there, and stays.</summary>
-    public static string? Of(VolumeView volume, IReadOnlyList<NodeView> nodes)
+    /// <summary>A volume's backup schedules; its own has no name.</summary>
+    public static IEnumerable<NamedSchedule> SchedulesOf(VolumeView volume) => (volume.Schedules ?? [])
+        .Prepend(new NamedSchedule { Backups = volume.BackupSchedule }).Where(one => one.Backups is not null);
+
+    /// <summary>The notices about a volume's schedules.</summary>
+    public static IEnumerable<string> Of(VolumeView volume, IReadOnlyList<NodeView> nodes) =>
+        SchedulesOf(volume).Select(one => Of(volume, one, nodes)).OfType<string>();
+
+    /// <summary>The notice about a schedule; null if its node is there, and stays.</summary>
+    public static string? Of(VolumeView volume, NamedSchedule named, IReadOnlyList<NodeView> nodes)
     {
-        if (volume.BackupSchedule is not { Node: { } name } schedule)
+        if (named.Backups is not { Node: { } name } schedule)
         {
             return null;
         }
@@ -28,7 +36,7 @@ internal static class ScheduleNotice
             };
         return problem is null ? null
             : $"warning: {problem} the schedule again, on a node that stays and has the repository:\n" +
-                $"  {BackupScheduleOptions.LineOf(volume.Name, schedule)}";
+                $"  {BackedUpPolicies.LineOf(named, volume.Name)}";
     }
 
     /// <summary>Prints the notices about a node's schedules on standard error; never with --json.</summary>
@@ -40,10 +48,12 @@ internal static class ScheduleNotice
             return;
         }
 
-        foreach (string notice in cluster.Volumes
-            .Where(volume => volume.BackupSchedule is { IsStranded: true } ||
-                volume.BackupSchedule?.Node == node)
-            .Select(volume => Of(volume, cluster.Nodes)).OfType<string>())
+        IEnumerable<string?> notices =
+            from volume in cluster.Volumes
+            from one in SchedulesOf(volume)
+            where one.Backups!.IsStranded is true || one.Backups.Node == node
+            select Of(volume, one, cluster.Nodes);
+        foreach (string notice in notices.OfType<string>())
         {
             session.Output.Remark(notice);
         }

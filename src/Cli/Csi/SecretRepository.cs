@@ -114,7 +114,7 @@ internal sealed class SecretRepository(string folder, TimeProvider time) : IClai
 
         public int BlockBytes => image.BlockBytes;
 
-        public bool HasData => image.Manifest.Chunks.Count > 0;
+        public bool HasData => image.Manifest.DataBytes > 0;
 
         public IReadOnlyDictionary<string, string> Labels => image.Manifest.Labels;
 

@@ -54,7 +54,7 @@ internal sealed class DiskPrograms(TimeProvider time)
     public Task MakeXfsAsync(string path, params string[] options) =>
         RunAsync("mkfs.xfs", ["-q", "-m", "reflink=1", "-L", DiskSignature.OwnLabel, .. options, path]);
 
-    private async Task<ChildResult> ResultAsync(string program, string[] arguments)
+    public async Task<ChildResult> ResultAsync(string program, string[] arguments)
     {
         try
         {

@@ -62,11 +62,16 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         IFrozenImage image = await source.OpenAsync();
         await using var owned = image;
         VolumeSpec spec = wanted;
-        if (image is BackupImage { Manifest.Settings: [_, ..] settings } && !source.SkipsSettings)
+        if (image is BackupImage { Manifest.Source.Settings: [_, ..] settings } && !source.SkipsSettings)
         {
             Remark("the volume gets the backup's settings, unless an option says otherwise: " +
                 string.Join(", ", settings));
             spec = BackedUpSettings.Under(wanted, settings);
+        }
+
+        if (image is BackupImage { Manifest: var manifest } && !source.IsRecovery)
+        {
+            TellWhatIsLeftOut(manifest);
         }
 
         VolumeRequest request =
@@ -92,6 +97,22 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
                 ? new CommandException(ExitCode.Interrupted, $"stopped; {left}")
                 : new CommandException(
                     ExitCodes.Of(failure) ?? ExitCode.Failure, $"{failure.Message}; {left}");
+        }
+    }
+
+    private void TellWhatIsLeftOut(Manifest backup)
+    {
+        if (backup.Source.Group is [_, ..] group)
+        {
+            Remark($"this backup is one of a group, of {Phrase.And(group)}; to restore all of them, " +
+                "see 'qublk backup recover --help'");
+        }
+
+        if (!source.SkipsSettings &&
+            BackedUpPolicies.Of(backup).LinesFor(backup.Source.Volume, Name).ToArray() is [_, ..] lines)
+        {
+            Remark($"volume {Name} does not get the original's schedules. To set them:\n  " +
+                string.Join("\n  ", lines));
         }
     }
 

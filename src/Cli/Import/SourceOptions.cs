@@ -20,6 +20,9 @@ internal sealed record FillSource(string Name, Func<Task<IFrozenImage>> OpenAsyn
 
     /// <summary>Whether the settings that a backup has kept are left out.</summary>
     public bool SkipsSettings { get; init; }
+
+    /// <summary>Whether the command also looks after a backup's group, schedules and service.</summary>
+    public bool IsRecovery { get; init; }
 }
 
 /// <summary>The options that give a new volume its contents.</summary>
@@ -113,7 +116,12 @@ internal sealed class SourceOptions(CompletionNames names)
                 "see 'qublk backup list REPO'");
         }
 
-        (string address, string backup) = (text[..colon], text[(colon + 1)..]);
+        return Backup(session, text[..colon], text[(colon + 1)..]);
+    }
+
+    /// <summary>A backup, which is opened with the session's key and credentials.</summary>
+    public static FillSource Backup(AdminSession session, string address, string backup)
+    {
         string place = ScheduleRules.IsS3(address) ? address : Path.GetFullPath(address);
         return Source($"backup {place.TrimEnd('/')}:{backup}", async () => await BackupImage.OpenAsync(
             address, backup, session.Value(RepositoryOptions.CredentialsFile),

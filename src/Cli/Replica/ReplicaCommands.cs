@@ -5,8 +5,11 @@ using System.Text.Json;
 using Ublk.Cli.Help;
 using Ublk.Cli.Local;
 using Ublk.Common;
+using Ublk.ControlPlane.Identity;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Targets;
 using Ublk.Local;
+using Ublk.Node.Hosting;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -37,15 +40,22 @@ internal static class ReplicaCommands
 
     private static Verb Inspect()
     {
+        var data = new Option<string?>("--data")
+        {
+            Description = "A node's data directory, whose copy of the cluster's metadata has the volume's " +
+                $"name (default: the one that holds the image, else {NodeSettings.UsualData})",
+            HelpName = "DIRECTORY",
+        };
         var command = new Verb("inspect", "Show a replica's durable state",
             examples: ["replica inspect db.img"])
         {
-            s_image,
+            s_image, data,
         };
         command.Run((parse, output) =>
         {
             string image = parse.GetValue(s_image)!;
             var report = ReplicaReport.Of(image, Read(image));
+            report = report with { VolumeName = NameOf(report, parse.GetValue(data)) };
             if (output.IsJson)
             {
                 output.Text(JsonSerializer.Serialize(report, ReportJson.Default.ReplicaReport));
@@ -58,6 +68,16 @@ internal static class ReplicaCommands
             return Task.FromResult((int)ExitCode.Success);
         });
         return command;
+    }
+
+    // A replica's files have only the ID, because a volume can be renamed while a node is away.
+    private static string? NameOf(ReplicaReport replica, string? data)
+    {
+        string[] roots = data is not null ? [data]
+            : [Path.GetFullPath(Path.Join(replica.Image, "../..")), NodeSettings.UsualData];
+        return roots.Select(root => new MetadataFiles(NodeDirectory.MetadataPathIn(root)))
+            .Select(files => files.ReadViewIfSound()?.State.VolumeWithId(replica.Volume)?.Name)
+            .FirstOrDefault(name => name is not null);
     }
 
     private static Verb Check()
@@ -311,6 +331,11 @@ internal static class ReplicaCommands
         Row("image", report.Image);
         Row("cluster", report.Cluster);
         Row("volume", report.Volume);
+        if (report.VolumeName is { } volumeName)
+        {
+            Row("volume name", volumeName);
+        }
+
         Row("replica", report.Replica.ToString());
         Row("incarnation", report.Incarnation);
         Row("size", $"{Sizes.Format(report.SizeBytes)} ({report.SizeBytes} bytes)");

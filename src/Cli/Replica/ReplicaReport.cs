@@ -43,6 +43,8 @@ internal sealed record ReplicaReport
     public required string Image { get; init; }
     public required string Cluster { get; init; }
     public required string Volume { get; init; }
+    /// <summary>Null unless a node's copy of the cluster's metadata has it.</summary>
+    public string? VolumeName { get; init; }
     public required uint Replica { get; init; }
     public required string Incarnation { get; init; }
     public required long SizeBytes { get; init; }

@@ -1,3 +1,4 @@
+using Ublk.Cli.Mounts;
 using Ublk.Common;
 using Ublk.Frontend.Nbd;
 using Ublk.Local;
@@ -21,12 +22,14 @@ internal static class FrozenExport
     /// <param name="changes">What the bitmap shows; null for none.</param>
     /// <param name="announce">Is told the export's URI, once clients are served.</param>
     /// <param name="ended">Ends the export.</param>
+    /// <param name="overlay">Makes the export writable.</param>
     /// <exception cref="IOException">The image is lost; the clients are disconnected.</exception>
     public static async Task ServeAsync(
         IFrozenImage image, Changes? changes, NbdOffer offer, Action<string> announce, TimeProvider time,
-        CancellationToken ended)
+        CancellationToken ended, ScratchOverlay? overlay = null)
     {
-        IReadOnlyList<ByteRange> data = await image.DataAsync(ended);
+        // Holes are not shown beneath an overlay, and finding them would read all of a backup's indexes.
+        IReadOnlyList<ByteRange> data = overlay is null ? await image.DataAsync(ended) : [];
         var fault = new TaskCompletionSource<Exception>(TaskCreationOptions.RunContinuationsAsynchronously);
         var loops = new LocalLoops(time, failure => fault.TrySetResult(failure));
         try
@@ -34,7 +37,7 @@ internal static class FrozenExport
             await loops.ProvideAsync(new LocalOptions { PoolBytes = MemoryBytes });
             (Loop loop, PayloadPool pool) = loops.Serving[0];
             using var reads = new CancellationTokenSource();
-            using var target = new FrozenTarget(image, data, loop, reads.Token);
+            using var target = new FrozenTarget(image, data, overlay, loop, reads.Token);
             var export = new NbdExport(offer.Name, $"mark {image.Mark}", target, NbdService.TargetRequests)
             {
                 Bitmap = changes is null ? null : new NbdBitmap(

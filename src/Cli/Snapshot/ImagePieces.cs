@@ -65,39 +65,19 @@ internal static class ImagePieces
         IFrozenImage image, IEnumerable<ByteRange> pieces,
         [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        using IEnumerator<ByteRange> next = pieces.GetEnumerator();
-        int inFlight = image is BackupImage backup ? backup.InFlight : ReadsInFlight;
-        var reads = new Queue<(ByteRange Piece, byte[] Buffer, Task Done)>();
-        try
+        async Task<(ByteRange, byte[])> ReadAsync(ByteRange piece, CancellationToken ended)
         {
-            while (true)
-            {
-                cancellationToken.ThrowIfCancellationRequested();
-                while (reads.Count < inFlight && next.MoveNext())
-                {
-                    byte[] buffer = ArrayPool<byte>.Shared.Rent(PieceBytes);
-                    Memory<byte> part = buffer.AsMemory(0, (int)next.Current.LengthBytes);
-                    reads.Enqueue((next.Current, buffer,
-                        image.ReadAsync(next.Current.OffsetBytes, part, ending.Token).AsTask()));
-                }
-
-                if (!reads.TryDequeue(out var first))
-                {
-                    yield break;
-                }
-
-                await first.Done;
-                yield return (
-                    first.Piece.OffsetBytes, first.Buffer.AsMemory(0, (int)first.Piece.LengthBytes));
-                ArrayPool<byte>.Shared.Return(first.Buffer);
-            }
+            byte[] buffer = ArrayPool<byte>.Shared.Rent(PieceBytes);
+            await image.ReadAsync(piece.OffsetBytes, buffer.AsMemory(0, (int)piece.LengthBytes), ended);
+            return (piece, buffer);
         }
-        finally
+
+        int inFlight = image is BackupImage backup ? backup.InFlight : ReadsInFlight;
+        await foreach ((ByteRange piece, byte[] buffer) in
+            ReadAhead.SelectAsync(pieces, inFlight, ReadAsync, cancellationToken))
         {
-            await ending.CancelAsync();
-            await Task.WhenAll(reads.Select(read => read.Done))
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            yield return (piece.OffsetBytes, buffer.AsMemory(0, (int)piece.LengthBytes));
+            ArrayPool<byte>.Shared.Return(buffer);
         }
     }
 
@@ -106,13 +86,7 @@ internal static class ImagePieces
     public static (long LengthBytes, bool IsInside) RunAt(
         IReadOnlyList<ByteRange> ranges, long offsetBytes, long sizeBytes)
     {
-        int first = 0;
-        for (int end = ranges.Count; first < end;)
-        {
-            int middle = first + ((end - first) / 2);
-            (first, end) = ranges[middle].EndBytes <= offsetBytes ? (middle + 1, end) : (first, middle);
-        }
-
+        int first = SortedLists.FirstWhere(ranges, range => range.EndBytes > offsetBytes);
         bool isInside = first < ranges.Count && ranges[first].OffsetBytes <= offsetBytes;
         long next = sizeBytes;
         if (first < ranges.Count)

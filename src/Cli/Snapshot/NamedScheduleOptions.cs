@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Cli.Backup;
 using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
@@ -37,7 +38,7 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
     /// <summary>The words of a command line that say what a schedule is for.</summary>
     public static string WordsOf(NamedSchedule schedule) => string.Join(' ', (string[])
     [
-        .. schedule.Volumes ?? [], "--name", schedule.Name!,
+        .. schedule.Volumes ?? [], .. schedule.Name is { } name ? ["--name", name] : Array.Empty<string>(),
         .. schedule.Selector is { } selector
             ? ["--selector", ShellWord.Quote(selector)] : Array.Empty<string>(),
     ]);
@@ -94,9 +95,12 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         $"if there was an earlier schedule {Namesake(name)}, this one takes over its {Kind}s of the same " +
         "kinds, such as the daily ones, and deletes those beyond the new counts";
 
-    public Command List() =>
-        new Command("list", "List the named schedules").Runs(async session => session.Answer(
-        await AllAsync(session), AdminJson.Default.IReadOnlyListNamedSchedule, (all, output) =>
+    public Command List() => new Command("list", "List the named schedules").Runs(async session =>
+    {
+        IReadOnlyList<NamedSchedule> all = await AllAsync(session);
+        ClusterView? cluster = isOfBackups && all.Count > 0 && !session.Output.IsJson
+            ? await session.Cluster.CallAsync(ClusterApi.Status, session.Ended) : null;
+        return session.Answer(all, AdminJson.Default.IReadOnlyListNamedSchedule, (_, output) =>
         {
             if (all.Count == 0)
             {
@@ -110,7 +114,37 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
                 one.Name!, one.Selector ?? "-", string.Join(',', one.Matches!.DefaultIfEmpty("-")),
                 SnapshotTables.Describe(one),
             }));
-        }));
+            BackupTables.Warnings(cluster?.Volumes ?? [], cluster?.Nodes ?? [], output);
+        });
+    });
+
+    // What a backup schedule does with several volumes, and which backups its change ends.
+    private static IEnumerable<string> NotesOnBackups(NamedSchedule? before, NamedSchedule after)
+    {
+        if (after is { Backups: not null, Volumes: [_, _, ..] named })
+        {
+            yield return named.Count <= SnapshotRequest.MaxVolumes
+                ? $"{Phrase.And(named)} are backed up at one moment"
+                : $"it names more than {SnapshotRequest.MaxVolumes} volumes, so only those of one service " +
+                    "are backed up at one moment";
+        }
+
+        if (before?.Backups is null)
+        {
+            yield break;
+        }
+
+        string volumes = WordsOf(before with { Name = null });
+        if (BackupScheduleOptions.EndOf(before.Backups, after.Backups, volumes) is { } end)
+        {
+            yield return end;
+        }
+
+        if (before.Matches?.Except(after.Matches ?? [], StringComparer.Ordinal).ToArray() is [_, ..] left)
+        {
+            yield return $"warning: this schedule no longer backs up {Phrase.And(left)}";
+        }
+    }
 
     private static string Namesake(string? name) => name is null ? "for this volume" : $"named {name}";
 
@@ -152,7 +186,8 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
                 $"{Kind} schedule {name}: {SnapshotTables.Describe(view)}; " +
                 (view.Matches is [_, ..] matches
                     ? $"it is for {Phrase.And(matches)}" : "no volume has its labels yet") +
-                (before is null ? $"\n{TakesOver(name)}" : "")));
+                (before is null ? $"\n{TakesOver(name)}" : "") +
+                string.Concat(NotesOnBackups(before, view).Select(note => $"\n{note}"))));
     }
 
     private async Task<int> ClearAsync(AdminSession session, string name)

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Cli.Help;
+using Ublk.Cli.Mounts;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 
@@ -18,6 +19,7 @@ internal sealed class SnapshotCommands(CompletionNames names)
             Show(),
             Delete(),
             RollbackCommand.Build(names),
+            MountCommands.OfSnapshot(names),
             SnapshotExportCommand.Build(names),
             new SnapshotScheduleCommands(names).Build(),
         }.AsksDaemon();

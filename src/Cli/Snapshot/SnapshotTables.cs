@@ -5,7 +5,7 @@ using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Cli.Snapshot;
 
-/// <summary>Prints snapshots, schedules and the results of backups as text.</summary>
+/// <summary>Prints snapshots and schedules as text.</summary>
 internal static class SnapshotTables
 {
     private const string NoBackup =
@@ -117,72 +117,12 @@ internal static class SnapshotTables
         foreach (NamedSchedule named in volume.Schedules ?? [])
         {
             output.Row("schedule", $"{named.Name}: {Describe(named)}" +
-                (named.LastRun is { } run ? $"; last run {Describe(run)}" : ""));
+                (named.LastRun is { } run ? $"; last run {BackupTables.Describe(run)}" : ""));
         }
 
         ScheduleTables.Rows(volume, output);
-        if (HasBackups(volume))
-        {
-            output.Row("last backup", volume.LastBackup is { } good ? Describe(good) : "none yet");
-        }
-
-        if (volume.LastBackupFailure is { } failure)
-        {
-            output.Row("failed backup", Describe(failure));
-        }
-
-        if (volume.LastTrialRestore is { } trial)
-        {
-            output.Row("trial restore", Describe(trial));
-        }
+        BackupTables.Rows(volume, output);
     }
-
-    /// <summary>The table of 'status' about backups; nothing in a cluster that makes none.</summary>
-    public static void Backups(
-        IReadOnlyList<VolumeView> volumes, IReadOnlyList<NodeView> nodes, Output output)
-    {
-        if (!volumes.Any(HasBackups))
-        {
-            return;
-        }
-
-        output.Say("");
-        output.Table(
-            ["VOLUME", "LAST GOOD BACKUP", "TRIAL RESTORE", "SCHEDULE", "REPOSITORY"],
-            volumes.Select(volume => new[]
-            {
-                volume.Name, volume.LastBackup is { } good ? $"{good.At:u}" : "never",
-                volume.LastTrialRestore is { } trial
-                    ? $"{trial.At:u}{(trial.Problem is null ? "" : " failed")}" : "-",
-                ScheduleCell(volume),
-                volume.LastBackup?.Repository ?? ScheduleOf(volume)?.Repository ?? "-",
-            }));
-        foreach (VolumeView volume in volumes)
-        {
-            if (ScheduleNotice.Of(volume, nodes) is { } notice)
-            {
-                output.Say(notice);
-            }
-
-            if (volume.LastBackupFailure is { } failure)
-            {
-                output.Say($"the last backup of {volume.Name} failed at {failure.At:u}: {failure.Problem}");
-            }
-
-            if (volume.LastTrialRestore is { Problem: { } problem } trial)
-            {
-                output.Say($"the last trial restore of {volume.Name} failed at {trial.At:u}: {problem}");
-            }
-        }
-    }
-
-    private static string ScheduleCell(VolumeView volume) => ScheduleOf(volume) switch
-    {
-        null => "-",
-        { IsStranded: true } => "STOPPED",
-        { Every: null } schedule => $"{schedule.At} UTC on {schedule.Node}",
-        var schedule => $"{When(schedule)} on {schedule.Node}",
-    };
 
     /// <summary>A snapshot schedule in one line.</summary>
     public static string Describe(SnapshotScheduleSettings schedule) => "keeps " +
@@ -200,22 +140,14 @@ internal static class SnapshotTables
             (schedule.KeepDaily, "daily"), (schedule.KeepWeekly, "weekly"), (schedule.KeepMonthly, "monthly"),
             (schedule.KeepYearly, "yearly"));
         return (schedule.IsStranded is true ? "STOPPED, as its node has left; it ran " : "") +
-            $"{When(schedule)}{(schedule.Freeze ? ", frozen," : "")} by node {schedule.Node} " +
-            $"to {schedule.Repository}; keeps {(kept.Length == 0 ? "all" : kept)}" +
+            $"{When(schedule)}{(schedule.Freeze ? ", frozen," : "")} " +
+            $"{(schedule.Node is { } node ? $"by node {node} " : "")}to {schedule.Repository}; " +
+            $"keeps {(kept.Length == 0 ? "all" : kept)}" +
             (schedule.TrialRestore ? "; trial restore monthly" : "");
     }
 
-    private static string Describe(BackupOutcome outcome) =>
-        $"{outcome.At:u}, {(outcome.Backup is { } backup ? $"{backup} in" : "to")} {outcome.Repository}" +
-        (outcome.Problem is { } problem ? $", failed: {problem}" : "");
-
-    private static bool HasBackups(VolumeView volume) =>
-        volume is not { LastBackup: null, LastBackupFailure: null } || ScheduleOf(volume) is not null;
-
-    private static BackupScheduleSettings? ScheduleOf(VolumeView volume) =>
-        volume.BackupSchedule ?? volume.Schedules?.FirstOrDefault(one => one.Backups is not null)?.Backups;
-
-    private static string When(BackupScheduleSettings schedule) => schedule.Every switch
+    /// <summary>How often a backup schedule runs.</summary>
+    public static string When(BackupScheduleSettings schedule) => schedule.Every switch
     {
         Period.Hour => $"hourly at minute {schedule.At[^2..]}",
         null or Period.Day => $"daily at {schedule.At} UTC",

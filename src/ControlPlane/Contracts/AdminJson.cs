@@ -89,6 +89,7 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(IReadOnlyList<NamedSchedule>))]
 [JsonSerializable(typeof(SnapshotsView))]
 [JsonSerializable(typeof(ReadingRequest))]
+[JsonSerializable(typeof(GroupReadingRequest))]
 [JsonSerializable(typeof(ReadingView))]
 [JsonSerializable(typeof(RangeRequest))]
 [JsonSerializable(typeof(RangePage))]

@@ -237,6 +237,9 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>The named schedules that are for it, beside its own; null for none.</summary>
     public IReadOnlyList<NamedSchedule>? Schedules { get; init; }
 
+    /// <summary>The results of each of its backup schedules; null if it has none.</summary>
+    public IReadOnlyList<ScheduledBackupsView>? ScheduledBackups { get; init; }
+
     /// <summary>The last good backup; null for none.</summary>
     public BackupOutcome? LastBackup { get; init; }
 

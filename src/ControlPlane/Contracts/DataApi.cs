@@ -14,6 +14,11 @@ internal static class DataApi
     public static Endpoint<ReadingRequest, ReadingView> OpenReading { get; } =
         new($"POST /v1/readings", SnapshotRules.Checked) { Status = HttpStatusCode.Created };
 
+    /// <summary>Begin to read several volumes as they are at one moment</summary>
+    /// <value>One reading for each volume, in the request's order</value>
+    public static Endpoint<GroupReadingRequest, IReadOnlyList<ReadingView>> OpenGroupReading { get; } =
+        new($"POST /v1/group-readings", SnapshotRules.Checked) { Status = HttpStatusCode.Created };
+
     /// <summary>End a reading</summary>
     /// <value>The reading has ended</value>
     public static Endpoint<Nothing, Nothing> CloseReading { get; } =

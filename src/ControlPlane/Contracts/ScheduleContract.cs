@@ -129,6 +129,24 @@ internal sealed record BackupScheduleSettings
     public bool Freeze { get; init; }
 }
 
+/// <summary>What one backup schedule has achieved for a volume, in its own repository.</summary>
+/// <param name="Repository">That repository.</param>
+/// <param name="IsOverdue">Whether the last good backup there is older than the schedule allows.</param>
+internal sealed record ScheduledBackupsView(string Repository, bool IsOverdue)
+{
+    /// <summary>The schedule's name; null for the volume's own.</summary>
+    public string? Schedule { get; init; }
+
+    /// <summary>The last good backup; null if none is known.</summary>
+    public BackupOutcome? LastBackup { get; init; }
+
+    /// <summary>The schedule's last run, if that has failed.</summary>
+    public BackupOutcome? LastFailure { get; init; }
+
+    /// <summary>The last trial restore, good or not; null for none.</summary>
+    public BackupOutcome? LastTrialRestore { get; init; }
+}
+
 /// <summary>How a backup or a trial restore has ended. A text has 1 to 1000 characters.</summary>
 internal sealed record BackupOutcome
 {

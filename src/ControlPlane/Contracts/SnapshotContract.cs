@@ -155,6 +155,16 @@ internal sealed record ReadingRequest
     public string? Node { get; init; }
 }
 
+/// <summary>
+/// Asks for temporary cuts of several volumes at one moment, which end with their readings.
+/// </summary>
+/// <param name="Volumes">Names of 1 to 16 volumes.</param>
+/// <param name="Freeze">Whether the volume hook freezes the filesystems around the cut.</param>
+/// <param name="Local">Whether the replica on a volume's own host may take it.</param>
+/// <param name="Node">The node whose replicas take it; null lets the cluster choose.</param>
+internal sealed record GroupReadingRequest(
+    IReadOnlyList<string> Volumes, bool Freeze = false, bool Local = false, string? Node = null);
+
 /// <summary>An open reading.</summary>
 internal sealed record ReadingView
 {

@@ -93,6 +93,13 @@ internal static class SnapshotRules
                 "freeze, local and node are for reading a volume as it is now");
     }
 
+    public static GroupReadingRequest Checked(GroupReadingRequest request)
+    {
+        Group(request.Volumes);
+        Optional(request.Node, RequestRules.Node);
+        return request;
+    }
+
     public static RangeRequest Checked(RangeRequest request)
     {
         InRange("fromBytes", request.FromBytes, 0, long.MaxValue);

@@ -33,7 +33,7 @@ internal static class BackupCauses
             yield break;
         }
 
-        string last = ScheduleRules.Believed(s.Facts.Record.Backups?.LastGood, nowMs) is { } good
+        string last = ScheduleRules.Believed(ScheduleRules.LastGoodOf(s.Facts.Record), nowMs) is { } good
             ? $"its last good one is {Durations.Format((nowMs - good.AtMs) / 1000)} old"
             : "it has no good one";
         (string why, Advice advice) = AbsenceOf(s, schedule) ?? (
@@ -41,7 +41,7 @@ internal static class BackupCauses
             "other volumes", OperatorCommand.Journal(NodeOf(s, schedule)!.Name));
         yield return Findings.Of(FindingCode.BackupOverdue, Severity.Warning,
             $"volume {s.Volume} should have a backup every {ValueWords.Of(schedule.Period)}" +
-            $"{(schedule.Name is { } name ? $" from schedule {name}" : "")}, but {last}. {why}.", advice);
+            $"{From(schedule)}, but {last}. {why}.", advice);
     }
 
     // Once a backup is overdue, that finding says the same.
@@ -53,7 +53,7 @@ internal static class BackupCauses
             yield return Findings.Of(
                 FindingCode.BackupNodeAway,
                 NodeOf(s, schedule)?.MaintenanceSince is null ? Severity.Warning : Severity.Note,
-                $"no node makes the scheduled backups of volume {s.Volume}. {why}.", advice);
+                $"no node makes the scheduled backups of volume {s.Volume}{From(schedule)}. {why}.", advice);
         }
     }
 
@@ -77,26 +77,31 @@ internal static class BackupCauses
 
     private static IEnumerable<Finding> Failed(VolumeSituation s)
     {
-        if (ScheduleOf(s) is not null && s.Facts.Record.Backups?.LastRun is { Problem: { } problem })
+        if (ScheduleOf(s) is { } schedule && s.Facts.Record.Backups?.LastRun is { Problem: { } problem })
         {
             yield return Findings.Of(FindingCode.BackupFailed, Severity.Warning,
-                $"the last scheduled backup of volume {s.Volume} failed{Phrase.InParentheses(problem)}. It " +
-                "is tried again; to do so now, fix the cause and set the schedule again.",
+                $"the last scheduled backup of volume {s.Volume}{From(schedule)} " +
+                $"failed{Phrase.InParentheses(problem)}. It is tried again; to do so now, fix the cause " +
+                "and set the schedule again.",
                 OperatorCommand.ShowBackups(s.Volume));
         }
     }
 
     private static IEnumerable<Finding> TrialFailed(VolumeSituation s)
     {
-        if (ScheduleOf(s) is { Trial: not null } &&
-            s.Facts.Record.Backups?.LastTrial is { Problem: { } problem })
+        if (ScheduleOf(s) is { Trial: not null } schedule &&
+            ScheduleRules.LastTrialOf(s.Facts.Record) is { Problem: { } problem })
         {
             yield return Findings.Of(FindingCode.TrialRestoreFailed, Severity.Warning,
-                $"the last trial restore of volume {s.Volume} failed{Phrase.InParentheses(problem)}, so " +
-                "its backups may be useless. It is tried again after a week; to do so now, fix the cause " +
-                "and set the schedule again.", OperatorCommand.ShowBackups(s.Volume));
+                $"the last trial restore of volume {s.Volume}{From(schedule)} " +
+                $"failed{Phrase.InParentheses(problem)}, so its backups may be useless. It is tried again " +
+                "after a week; to do so now, fix the cause and set the schedule again.",
+                OperatorCommand.ShowBackups(s.Volume));
         }
     }
+
+    private static string From(BackupScheduleRecord schedule) =>
+        schedule.Name is { } name ? $" from schedule {name}" : "";
 
     private static BackupScheduleRecord? ScheduleOf(VolumeSituation s) =>
         s.Phase is VolumePhase.Creating or VolumePhase.Deleting ? null : s.Facts.Record.BackupSchedule;

@@ -72,7 +72,7 @@ internal sealed class NodeDirectory : IDisposable
     public NodeIdentity? Identity { get; private set; }
 
     /// <summary>The directory of its copy of the metadata.</summary>
-    public string MetadataPath => Path.Combine(Root, "metadata");
+    public string MetadataPath => MetadataPathIn(Root);
 
     /// <summary>The directory of its replica images.</summary>
     public string ReplicasPath => Path.Combine(Root, "replicas");
@@ -152,6 +152,9 @@ internal sealed class NodeDirectory : IDisposable
         DurableFile.Replace(KeyPath, Encoding.UTF8.GetBytes(keyAndCertificate), Private);
         Write(identity, view?.State.Level ?? 0);
     }
+
+    /// <summary>The <see cref="MetadataPath"/> of a directory that need not be open.</summary>
+    public static string MetadataPathIn(string root) => Path.Combine(root, "metadata");
 
     /// <summary>From now on, programs below a command level refuse the directory. Any thread.</summary>
     /// <param name="level">A level that the cluster has used.</param>

@@ -79,7 +79,8 @@ internal sealed class MetadataFiles(string root)
         {
             return ReadView();
         }
-        catch (Exception failure) when (failure is CommandException or IOException)
+        catch (Exception failure)
+            when (failure is CommandException or IOException or UnauthorizedAccessException)
         {
             return null;
         }

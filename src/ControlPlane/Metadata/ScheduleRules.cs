@@ -79,13 +79,22 @@ internal static class ScheduleRules
     public static BackupResultRecord? Believed(BackupResultRecord? result, long nowMs) =>
         result is null || WrongClock.IsAhead(result.AtMs, nowMs) ? null : result;
 
+    /// <summary>The newest backup that is known to be in the repository of a volume's schedule.</summary>
+    public static BackupResultRecord? LastGoodOf(VolumeRecord volume) =>
+        InItsRepository(volume, volume.Backups?.LastGood) ??
+        (volume.Backups?.LastRun is { Problem: null } run ? InItsRepository(volume, run) : null);
+
+    /// <summary>The last trial restore from the repository of a volume's schedule.</summary>
+    public static BackupResultRecord? LastTrialOf(VolumeRecord volume) =>
+        InItsRepository(volume, volume.Backups?.LastTrial);
+
     /// <summary>
     /// Whether a volume has a backup schedule, but no recent good backup. A schedule that was set in the
     /// future is not excused until then.
     /// </summary>
     /// <param name="nowMs">Unix time in milliseconds.</param>
     public static bool IsOverdue(VolumeRecord volume, long nowMs) => volume.BackupSchedule is { } schedule &&
-        Math.Abs(nowMs - (Believed(volume.Backups?.LastGood, nowMs)?.AtMs ?? schedule.SinceMs)) >
+        Math.Abs(nowMs - (Believed(LastGoodOf(volume), nowMs)?.AtMs ?? schedule.SinceMs)) >
             OverdueMs(schedule.Period);
 
     /// <summary>
@@ -151,6 +160,9 @@ internal static class ScheduleRules
 
     /// <summary>Whether a repository is in an S3 store, not a directory.</summary>
     public static bool IsS3(string repository) => repository.StartsWith("s3://", StringComparison.Ordinal);
+
+    private static BackupResultRecord? InItsRepository(VolumeRecord volume, BackupResultRecord? result) =>
+        result?.Repository == volume.BackupSchedule?.Repository ? result : null;
 
     private static string? ProblemOfRepository(string? repository) =>
         IsText(repository) && (IsS3(repository!) || ClusterRules.IsPath(repository)) ? null

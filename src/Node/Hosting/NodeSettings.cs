@@ -22,6 +22,9 @@ namespace Ublk.Node.Hosting;
 /// </summary>
 internal sealed record NodeSettings
 {
+    /// <summary>The data directory unless a setting names another.</summary>
+    public const string UsualData = "/var/lib/qublk";
+
     /// <summary>Default path of the optional configuration file.</summary>
     public const string DefaultConfiguration = "/etc/qublk/qublk.json";
 
@@ -155,7 +158,7 @@ internal sealed record NodeSettings
         IPAddress listen = Parse(configuration, "listen", IPAddress.Any, TryAddress, "an IP address");
         return new NodeSettings
         {
-            Data = Parse(configuration, "data", "/var/lib/qublk", TryPath, "a path"),
+            Data = Parse(configuration, "data", UsualData, TryPath, "a path"),
             Run = Path.GetFullPath(Parse(configuration, "run", usualRun, TryPath, "a path")),
             Listen = listen,
             Address = Parse<string?>(configuration, "address", null, TryNode, "HOST or HOST:PORT"),

@@ -335,7 +335,7 @@ internal sealed class ObservedCluster
             Sharing = volume.Sharing is not { } sharing ? null : new SharingView(
                 DateTimeOffset.FromUnixTimeMilliseconds(sharing.SinceMs), SharerOf(volume, sharing.Source),
                 SharerOf(volume, SharingRules.DestinationOf(volume))),
-        }.WithSchedules(volume, State).WithSnapshots(volume, this, _known.Now)
+        }.WithSchedules(volume, State, _known.Now).WithSnapshots(volume, this, _known.Now)
             .WithPolicies(volume, _known.Now);
     }
 

@@ -9,7 +9,8 @@ namespace Ublk.Node.Operations;
 internal static class ScheduleViews
 {
     /// <summary>Adds to a view what its record says about schedules and backups.</summary>
-    public static VolumeView WithSchedules(this VolumeView view, VolumeRecord volume, ClusterState state) =>
+    public static VolumeView WithSchedules(
+        this VolumeView view, VolumeRecord volume, ClusterState state, DateTimeOffset now) =>
         volume is { SnapshotSchedule: null, BackupSchedule: null, Backups: null } && state.Schedules is []
             ? view
         : view with
@@ -22,6 +23,8 @@ internal static class ScheduleViews
                     : OutcomeOf(volume.NamedBackups?.GetValueOrDefault(one.Name)?.LastRun, isTrial: false),
             }).ToArray() is [_, ..] named ? named : null,
             BackupSchedule = volume.BackupSchedule is { } backups ? SettingsOf(backups, state) : null,
+            ScheduledBackups = volume.ByBackupSchedule(state) is [_, ..] each
+                ? [.. each.Select(one => BackupResultsOf(one, now))] : null,
             LastBackup = OutcomeOf(volume.Backups?.LastGood, isTrial: false),
             LastBackupFailure = OutcomeOf(volume.Backups?.LastFailure, isTrial: false),
             LastTrialRestore = OutcomeOf(volume.Backups?.LastTrial, isTrial: true),
@@ -65,6 +68,16 @@ internal static class ScheduleViews
         Volumes = [.. schedule.Volumes.Select(id => state.VolumeWithId(id)?.Name).OfType<string>()],
         Backups = schedule.Backups is { } backups ? SettingsOf(backups, state) : null,
     };
+
+    private static ScheduledBackupsView BackupResultsOf(VolumeRecord volume, DateTimeOffset now) =>
+        new(volume.BackupSchedule!.Repository, ScheduleRules.IsOverdue(volume, now.ToUnixTimeMilliseconds()))
+        {
+            Schedule = volume.BackupSchedule.Name,
+            LastBackup = OutcomeOf(ScheduleRules.LastGoodOf(volume), isTrial: false),
+            LastFailure = volume.Backups?.LastRun is { Problem: not null } run
+                ? OutcomeOf(run, isTrial: false) : null,
+            LastTrialRestore = OutcomeOf(ScheduleRules.LastTrialOf(volume), isTrial: true),
+        };
 
     private static int? Given(int? count) => count > 0 ? count : null;
 

@@ -28,6 +28,13 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         routes.Map(SnapshotApi.DeleteSnapshot,
             call => DeleteSnapshotAsync(call.Volume, call[PathParameter.SnapshotName], call.Ended));
         routes.Map(DataApi.OpenReading, (call, request) => OpenReadingAsync(request, call.Ended));
+        routes.Map(DataApi.OpenGroupReading, (call, request) => CutAsync(
+            new SnapshotRequest
+            {
+                Volumes = request.Volumes, Freeze = request.Freeze, Local = request.Local,
+                Node = request.Node,
+            },
+            call.Ended));
         routes.Map(DataApi.RenewReading,
             async call => await RenewReadingAsync(await ReadingOfAsync(call), call.Ended));
         routes.Map(DataApi.CloseReading,

@@ -28,8 +28,10 @@ public sealed class BackupTests
             async Task<JsonElement> RunAsync(string source) =>
                 (await cluster.Beta.DoAsync("backup", "run", repository, source, "--json")).Json;
             await alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 64 * Mebibyte });
-            await alpha.FillAsync("db", 8, seed: 1);
+            await alpha.FillAsync("db", 8, seed: 9);
             await alpha.DoAsync("backup", "init", repository);
+            await RunAsync("db");
+            await alpha.FillAsync("db", 8, seed: 1);
             Assert.Equal(8 * Mebibyte, (await RunAsync("db")).GetProperty("readBytes").GetInt64());
 
             await alpha.FillAsync("db", 2, seed: 2);

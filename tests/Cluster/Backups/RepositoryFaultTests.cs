@@ -20,7 +20,7 @@ public sealed class RepositoryFaultTests
         await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
         await cluster.GuardAsync(async () =>
         {
-            OneNodeRepository repository = await MakeAsync(cluster.Alpha);
+            OneNodeRepository repository = await MakeAsync(cluster.Alpha, format: 1);
             (string first, byte[] bytes) = await repository.FillAndRunAsync(seed: 1);
             string second = await AChunkRotsAsync(repository, first, bytes);
             string third = await repository.RunAsync();

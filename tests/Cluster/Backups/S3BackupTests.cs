@@ -35,20 +35,20 @@ public sealed class S3BackupTests
             (await site.BackupAsync("prune", "--keep-last", "1", "--yes")).Done();
             (await site.BackupAsync("restore", first, server.PathOf("gone"), site.RestoreKey)).Refused(5);
             await site.RestoresAsync(second, 2);
-            string[] chunks = await TheScriptRestoresACopyAsync(server);
+            string[] packs = await TheScriptRestoresACopyAsync(server);
 
-            // A refused key is not taken for damage. Another chunk's bytes are, and a run mends them.
+            // A refused key is not taken for damage. Another pack's bytes are, and the next backup is whole.
             (await site.Node.AskAsync("backup", "verify", Repository, site.RestoreKey, "--credentials-file",
                 server.Credentials("wrong"))).Refused(4, "check the keys");
             _ = await server.ClientAsync(
-                "put", chunks[0], $"{Repository}/{Path.GetRelativePath(server.PathOf("copy"), chunks[1])}");
-            (await site.BackupAsync("verify", site.RestoreKey)).Refused(7, second, "1 of its 12 chunks");
+                "put", packs[0], $"{Repository}/{Path.GetRelativePath(server.PathOf("copy"), packs[1])}");
+            (await site.BackupAsync("verify", site.RestoreKey)).Refused(7, second, "cannot be restored");
             (await site.BackupAsync("run", "db", site.NamingKey)).Done();
-            (await site.BackupAsync("verify", site.RestoreKey)).Done();
+            (await site.BackupAsync("verify", "db", site.RestoreKey)).Done();
         });
     }
 
-    // Returns the files of the chunks.
+    // Returns the files of the packs with data.
     private static async Task<string[]> TheScriptRestoresACopyAsync(S3TestServer server)
     {
         string copy = Directory.CreateDirectory(server.PathOf("copy")).FullName;
@@ -59,11 +59,12 @@ public sealed class S3BackupTests
         Assert.Null(ImageFile.DifferenceOf(server.PathOf("image-2"), server.PathOf("by-script")));
 
         // The prune has left only what the last backup needs, and no lock.
-        string[] chunks = Directory.GetFiles($"{copy}/chunks", "*", SearchOption.AllDirectories);
-        Assert.Equal(12, chunks.Length);
+        string[] packs = Directory.GetFiles($"{copy}/packs", "*", SearchOption.AllDirectories);
+        string[] encrypted =
+            Array.FindAll(packs, pack => File.ReadLines(pack).First() == "age-encryption.org/v1");
+        Assert.Equal((4, 2), (packs.Length, encrypted.Length));
         Assert.False(Directory.Exists($"{copy}/locks"));
-        Assert.All(chunks, chunk => Assert.Equal("age-encryption.org/v1", File.ReadLines(chunk).First()));
-        return chunks;
+        return encrypted;
     }
 
     private sealed record Site(TestNode Node, S3TestServer Server)
@@ -87,7 +88,6 @@ public sealed class S3BackupTests
                 s_nothing, "nbdcopy", $"nbd+unix:///db?socket={socket}", Server.PathOf($"image-{round}")))
                 .Done();
             JsonElement run = (await BackupAsync("run", "db", NamingKey, "--json")).Done().Json;
-            Assert.Equal(places, run.GetProperty("storedChunks").GetInt32());
             if (round > 1)
             {
                 Assert.NotNull(run.GetProperty("parent").GetString());

@@ -58,6 +58,7 @@ public sealed class AdminErrorTests
         ["PUT /v1/snapshot-schedules/a"] = """{"volumes":["web"],"selector":"a=b","snapshots":{"daily":7}}""",
         ["PUT /v1/backup-schedules/a"] = """{"selector":"a","backups":{"repository":"/b","at":"02:30"}}""",
         ["POST /v1/readings"] = """{"volume":"web","snapshot":null,"freeze":true,"local":true,"node":"a"}""",
+        ["POST /v1/group-readings"] = """{"volumes":["web"],"freeze":true,"local":true,"node":"a"}""",
         ["POST /v1/readings/r1/ranges"] = """{"since":null,"fromBytes":0}""",
         ["POST /v1/volumes/web/fills"] = $$"""{"id":"{{Id}}"}""",
         ["POST /v1/volumes/web/backup-results"] = """

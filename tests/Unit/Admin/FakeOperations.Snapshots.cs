@@ -55,14 +55,16 @@ internal sealed partial class FakeOperations
             SnapshotApi.Snapshot, call => FindAsync("snapshot", call.Volume, call[SnapshotName], call));
         routes.Map(
             SnapshotApi.DeleteSnapshot, call => FindAsync("delete", call.Volume, call[SnapshotName], call));
-        routes.Map(
-            DataApi.OpenReading, (call, request) =>
-                DoAsync(
-                    $"open {Text(request)}",
-                    new ReadingView { Id = "r1", Volume = request.Volume, Snapshot = request.Snapshot,
-                        Node = "b", TakenAt = Samples.Later, SizeBytes = 10L << 30, BlockBytes = 4096,
-                            Mark = Mark, Consistency = SnapshotConsistency.Crash, LeaseSeconds = LeaseSeconds,
-                                }, call));
+        ReadingView ReadingOf(string volume, string? snapshot) => new()
+        {
+            Id = "r1", Volume = volume, Snapshot = snapshot, Node = "b", TakenAt = Samples.Later,
+            SizeBytes = 10L << 30, BlockBytes = 4096, Mark = Mark, Consistency = SnapshotConsistency.Crash,
+            LeaseSeconds = LeaseSeconds,
+        };
+        routes.Map(DataApi.OpenReading, (call, request) =>
+            DoAsync($"open {Text(request)}", ReadingOf(request.Volume, request.Snapshot), call));
+        routes.Map(DataApi.OpenGroupReading, (call, request) => DoAsync<IReadOnlyList<ReadingView>>(
+            $"open {Text(request)}", [.. request.Volumes.Select(volume => ReadingOf(volume, null))], call));
         routes.Map(DataApi.RenewReading, call => DoAsync($"renew {call[ReadingId]}", true, call));
         routes.Map(DataApi.CloseReading, call => DoAsync($"close {call[ReadingId]}", true, call));
         routes.Map(DataApi.ReadingRanges,

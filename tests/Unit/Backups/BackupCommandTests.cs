@@ -31,6 +31,14 @@ public sealed class BackupCommandTests
     [InlineData("verify R --restore --record", 2, "name it")]
     [InlineData("run R db --socket ~/none", 2, "--naming-key-file")]
     [InlineData("run R db@a --freeze --socket ~/none", 2, "already taken")]
+    [InlineData("run R --socket ~/none", 2, "name a volume")]
+    [InlineData("run R db,db --socket ~/none", 2, "once")]
+    [InlineData("run R db@a,log@b --socket ~/none", 2, "one snapshot")]
+    [InlineData("init ~/new --format 3", 2, "1 or 2")]
+    [InlineData("upgrade R", 2, "--yes")]
+    [InlineData("recover R db --selector a=b", 2, "or give a selector")]
+    [InlineData("recover R --suffix b --take-over", 2, "exclude each other")]
+    [InlineData("recover R --socket ~/none", 2, "--key-file")]
     [InlineData("verify R", 2, "--key-file")]
     [InlineData("verify R --key-file N", 2, "not a secret key")]
     [InlineData("verify R --quick --restore", 2, "exclude each other")]
@@ -79,9 +87,14 @@ public sealed class BackupCommandTests
     {
         using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true);
         string[] options =
-            [.. repository.Key, "--naming-key-file", repository.PathOf("naming.key"), "--if-not-exists"];
+            [.. repository.Key, "--naming-key-file", repository.PathOf("naming.key"), "--if-not-exists",
+                "--format=1"];
         string config = await File.ReadAllTextAsync($"{repository.Root}/config");
         (await repository.AskAsync("init", options)).Is(0, "exists already");
+        string naming = await File.ReadAllTextAsync(repository.PathOf("naming.key"));
+        File.Delete(repository.PathOf("naming.key"));
+        (await repository.AskAsync("init", options)).Is(0, "its naming key is in");
+        Assert.Equal(naming, await File.ReadAllTextAsync(repository.PathOf("naming.key")));
         File.Delete($"{repository.Root}/config");
         File.Delete($"{repository.Root}/spare/config");
         (await repository.AskAsync("init", options)).Is(0, "is ready");

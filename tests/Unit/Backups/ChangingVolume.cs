@@ -17,6 +17,9 @@ internal sealed class ChangingVolume(int sizeBytes) : IFrozenImage
 
     public uint Id { get; init; } = 7;
 
+    /// <summary>The size of those regions.</summary>
+    public int RegionBytes { get; init; } = Mebibyte;
+
     /// <summary>Another number makes all earlier marks unknown, as an import does.</summary>
     public ulong History { get; set; } = 1;
 
@@ -47,7 +50,8 @@ internal sealed class ChangingVolume(int sizeBytes) : IFrozenImage
         _sequence++;
         Bytes.AsSpan(offsetBytes, lengthBytes).Clear();
         _written.ExceptWith(Enumerable.Range(offsetBytes / Block, lengthBytes / Block));
-        for (int region = offsetBytes / Mebibyte; region * Mebibyte < offsetBytes + lengthBytes; region++)
+        for (int region = offsetBytes / RegionBytes; region * RegionBytes < offsetBytes + lengthBytes;
+            region++)
         {
             _versions[region] = _sequence;
         }
@@ -66,7 +70,7 @@ internal sealed class ChangingVolume(int sizeBytes) : IFrozenImage
 
     public Task<IReadOnlyList<ByteRange>?> ChangedAsync(ChangeMark since, CancellationToken ended) =>
         Task.FromResult<IReadOnlyList<ByteRange>?>(since.First != History ? null : RangesOf(
-            _versions.Keys.Where(region => _versions[region] > since.Sequence).Order(), Mebibyte));
+            _versions.Keys.Where(region => _versions[region] > since.Sequence).Order(), RegionBytes));
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 

@@ -50,7 +50,8 @@ public sealed class PruneTests
         (await TestRepository.QublkAsync([.. prune, "--dry-run"])).Is(0, $"would delete {first.Backup}");
         Assert.Equal(before, repository.Files(""));
 
-        (await TestRepository.QublkAsync(prune, typed: "yes")).Is(0, "deleted 2 of 5 backups, and 1 chunks");
+        (await TestRepository.QublkAsync(prune, typed: "yes")).Is(
+            0, "deleted 2 of 5 backups, and 1 chunks or packs");
         Assert.False((await TestRepository.QublkAsync([.. prune, "--yes", "--json"]))
             .Json.GetProperty("changed").GetBoolean());
         Assert.Equal(3, repository.Chunks.Length);

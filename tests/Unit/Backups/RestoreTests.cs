@@ -237,7 +237,7 @@ public sealed class RestoreTests
         Assert.All([("\n2 ", "\n3 "), ("\n2 ", "\n0 "), ("block 512", "block 4096"), ("mark 1", "mark ")],
             ((string Old, string New) edit) => Assert.Throws<DamageException>(
                 () => Manifest.Parse(Checked(text.Replace(edit.Old, edit.New, StringComparison.Ordinal)))));
-        Assert.Contains("knows only format 1", Assert.Throws<CommandException>(
-            () => Manifest.Parse(Checked("qublk-backup 2\n"))).Message, StringComparison.Ordinal);
+        Assert.Contains("knows only the formats 1 to 2", Assert.Throws<CommandException>(
+            () => Manifest.Parse(Checked("qublk-backup 3\n"))).Message, StringComparison.Ordinal);
     }
 }

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Ublk.Backups;
 using Ublk.Cli;
+using Ublk.Replication.Snapshots;
 using Ublk.Testing;
 using Ublk.Tests.Unit.Uring;
 using Xunit;
@@ -34,18 +35,26 @@ internal sealed class TestRepository : IDisposable
     /// <summary>The settings of the next backups.</summary>
     public string[] Settings { get; set; } = [];
 
+    /// <summary>How long runs and prunes wait for a lock.</summary>
+    public TimeSpan Patience { get; set; }
+
     public string Root => PathOf("my backups");
 
     public string[] Chunks => Files("chunks");
 
+    public string[] Packs => Files("packs");
+
+    /// <summary>Is put between the commands that the tests run directly and the directory.</summary>
+    public Func<IObjectStore, IObjectStore> Wrap { get; set; } = store => store;
+
     /// <summary>The option that opens it.</summary>
     public string[] Key => _isEncrypted ? ["--key-file", PathOf("restore.key")] : [];
 
-    public static async Task<TestRepository> MakeAsync(bool isEncrypted = false)
+    public static async Task<TestRepository> MakeAsync(bool isEncrypted = false, int format = 1)
     {
         var made = new TestRepository { _isEncrypted = isEncrypted };
         string[] naming = isEncrypted ? ["--naming-key-file", made.PathOf("naming.key")] : [];
-        (await made.AskAsync("init", [.. made.Key, .. naming])).Is(0, "is ready");
+        (await made.AskAsync("init", [.. made.Key, .. naming, "--format", $"{format}"])).Is(0, "is ready");
         return made;
     }
 
@@ -77,19 +86,39 @@ internal sealed class TestRepository : IDisposable
 
     public Task<Ending> AskAsync(string verb, params string[] words) => QublkAsync([verb, Root, .. words]);
 
-    public async Task<RunReport> RunAsync(
-        ChangingVolume volume, string name = "db", bool readsAll = false, TimeProvider? time = null,
-        bool rewrites = false, BackupOwner? owner = null, CancellationToken ended = default)
+    public async Task<BackupRepository> OpenAsync()
     {
-        using BackupRepository repository = await BackupRepository.OpenAsync(new DirectoryStore(Root), ended);
+        BackupRepository repository =
+            await BackupRepository.OpenAsync(Wrap(new DirectoryStore(Root)), default);
         repository.UnlockWriting(_isEncrypted ? PathOf("naming.key") : null);
-        var attendance = new Attendance(time ?? TimeProvider.System, TimeSpan.Zero);
+        return repository;
+    }
+
+    public async Task<RunReport> RunAsync(
+        IFrozenImage volume, string name = "db", bool readsAll = false, TimeProvider? time = null,
+        bool rewrites = false, BackupOwner? owner = null, CancellationToken ended = default) =>
+        (await RunAsync([(name, volume, owner)], readsAll, time, rewrites, ended))[0];
+
+    public async Task<IReadOnlyList<RunReport>> RunAsync(
+        (string Name, IFrozenImage Image, BackupOwner? Owner)[] group, bool readsAll = false,
+        TimeProvider? time = null, bool rewrites = false, CancellationToken ended = default)
+    {
+        using BackupRepository repository = await OpenAsync();
+        var attendance = new Attendance(time ?? TimeProvider.System, Patience);
         await using RepositoryLock held =
             await RepositoryLock.TakeAsync(repository.Store, LockKind.Run, attendance, ended);
-        var source = new BackupSource(name, Next) { Owner = owner };
+        BackupInput[] inputs = Array.ConvertAll(group, one => new BackupInput(
+            one.Image, new BackupSource(one.Name, Next) { Owner = one.Owner, Settings = Settings }));
         Next = Next.AddDays(1);
-        return await new BackupRun(repository, held, attendance) { Rewrites = rewrites, Settings = Settings }
-            .RunAsync(volume, source, readsAll, ended);
+        return await new BackupRun(repository, held, attendance) { ReadsAll = readsAll, Rewrites = rewrites }
+            .RunAsync(inputs, ended);
+    }
+
+    public async Task<PruneReport> PruneAsync(PruneRequest request)
+    {
+        using BackupRepository repository = await OpenAsync();
+        return await new Pruning(repository, new Attendance(TimeProvider.System, Patience))
+            .RunAsync(request, isDryRun: false, default);
     }
 
     /// <summary>Asserts that a backup restores to these bytes.</summary>

@@ -2,18 +2,20 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.CompilerServices;
 using Ublk.Backups;
+using Ublk.Backups.Packs;
 using Ublk.Replication.Snapshots;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Tests.Unit.Benchmarks;
 
 /// <summary>
-/// What the lists of a large volume's backups cost. The manifests are real files; the chunks are only listed,
-/// so a restore and a verification end when they ask for the first.
+/// What the lists of a large volume's backups cost. The manifests and the indexes of sections are real files.
+/// The packs of data are only listed, so a restore and a verification end when they ask for the first.
 /// </summary>
 internal sealed class ManifestBench(IObjectStore files, int chunks) : IObjectStore, IFrozenImage
 {
     private const int ChangedChunks = 256;
+    private const int ChunksInPack = 16, ChunksInSegment = 64;
 
     private static readonly Attendance s_attendance = new(TimeProvider.System, TimeSpan.Zero);
 
@@ -43,7 +45,9 @@ internal sealed class ManifestBench(IObjectStore files, int chunks) : IObjectSto
         {
             string name = await repository.FindAsync("db", s_attendance.Time, default);
             Manifest manifest = await repository.ReadAsync(name, default);
-            await repository.RestoreChunkAsync(manifest.Chunks[0].Name, default, default);
+            var reader = new BackupReader(repository, manifest);
+            _ = await reader.DataAsync(default);
+            await reader.ReadAsync(bench.SizeBytes - 4096, new byte[4096], default);
         });
         await MeasureAsync(
             "verify", () => new Verification(repository, s_attendance).ReadAsync(all, default));
@@ -52,9 +56,9 @@ internal sealed class ManifestBench(IObjectStore files, int chunks) : IObjectSto
         return 0;
     }
 
-    public Task<byte[]?> GetAsync(string key, int? startBytes, CancellationToken cancellationToken) =>
-        key.StartsWith("chunks/", StringComparison.Ordinal) ? throw new OperationCanceledException()
-            : files.GetAsync(key, startBytes, cancellationToken);
+    public async Task<byte[]?> GetAsync(string key, ByteRange? part, CancellationToken cancellationToken) =>
+        await files.GetAsync(key, part, cancellationToken) ??
+        (key.StartsWith("packs/", StringComparison.Ordinal) ? throw new OperationCanceledException() : null);
 
     public Task PutAsync(string key, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken) =>
         files.PutAsync(key, bytes, cancellationToken);
@@ -72,10 +76,10 @@ internal sealed class ManifestBench(IObjectStore files, int chunks) : IObjectSto
             yield return found;
         }
 
-        for (int number = 0; folder == "chunks/" && number < chunks; number++)
+        for (int number = 0; folder == "packs/" && number < chunks; number += ChunksInPack)
         {
             string name = NameOf(number).ToString();
-            yield return new StoredObject($"chunks/{name.AsSpan(0, 2)}/{name}.zst", 500_000, default);
+            yield return new StoredObject($"packs/{name.AsSpan(0, 2)}/{name}", 8_000_000, default);
         }
     }
 
@@ -115,7 +119,7 @@ internal sealed class ManifestBench(IObjectStore files, int chunks) : IObjectSto
         }
         catch (OperationCanceledException)
         {
-            command += ", up to the first chunk";
+            command += ", up to the first data";
         }
 
         using var self = Process.GetCurrentProcess();
@@ -124,13 +128,48 @@ internal sealed class ManifestBench(IObjectStore files, int chunks) : IObjectSto
             $"{self.PeakWorkingSet64 / (double)(1 << 30):0.00} |");
     }
 
+    private static SegmentIndex SegmentOf(long segment) => new(
+        from chunk in Enumerable.Range((int)segment * ChunksInSegment, ChunksInSegment)
+        let place = chunk % ChunksInPack
+        let blob = new Blob(
+            NameOf(chunk - place), place * 500_000, 500_000, Manifest.ChunkBytes, NameOf(~chunk - 1))
+        select new Extent((long)chunk * Manifest.ChunkBytes, Manifest.ChunkBytes, 0, blob));
+
+    private async Task<Blob> PutIndexAsync(BackupRepository repository, byte[] text)
+    {
+        NewBlob blob = repository.EncodeIndex(text);
+        await PutAsync(repository.KeyOf(blob.Name, isPack: true), blob.Stored, default);
+        return new Blob(blob.Name, 0, blob.Stored.Length, blob.PlainBytes, blob.Name);
+    }
+
+    // Only the segments that the run changes get a real index.
     private async Task GenerateAsync(BackupRepository repository)
     {
+        List<SectionEntry> sections = [];
+        foreach (ByteRange section in BackupPlan.Cut(new(0, SizeBytes), SectionIndex.SectionBytes))
+        {
+            List<SegmentEntry> segments = [];
+            foreach (long number in BackupPlan.Cut(section, SegmentIndex.SegmentBytes)
+                .Select(part => part.OffsetBytes / SegmentIndex.SegmentBytes))
+            {
+                SegmentIndex index = SegmentOf(number);
+                segments.Add(new SegmentEntry(
+                    number,
+                    number < ChangedChunks / ChunksInSegment ? await PutIndexAsync(repository, index.ToText())
+                        : index.Extents[0].Blob,
+                    index.Mask,
+                    [.. index.Extents.Select(one => (one.Blob.Holder, (long)ChunksInPack << 20))
+                        .Distinct()]));
+            }
+
+            var all = new SectionIndex(segments, segments.SelectMany(one => one.Packs).ToDictionary());
+            sections.Add(new SectionEntry(
+                sections.Count, section.LengthBytes, await PutIndexAsync(repository, all.ToText())));
+        }
+
+        var source = new BackupSource("db", DateTimeOffset.UnixEpoch);
         await repository.PutAsync(
-            new Manifest(
-                new BackupSource("db", DateTimeOffset.UnixEpoch), SizeBytes, BlockBytes, Mark,
-                [.. Enumerable.Range(0, chunks).Select(number => new ChunkEntry(number, NameOf(number)))]),
-            default);
+            new Manifest(source, SizeBytes, BlockBytes, Mark, []) { Sections = sections }, default);
         await FlushAsync(default);
     }
 
@@ -140,6 +179,6 @@ internal sealed class ManifestBench(IObjectStore files, int chunks) : IObjectSto
         await using RepositoryLock held =
             await RepositoryLock.TakeAsync(this, LockKind.Run, s_attendance, default);
         _ = await new BackupRun(repository, held, s_attendance).RunAsync(
-            this, new BackupSource("db", DateTimeOffset.UnixEpoch.AddDays(1)), readsAll: false, default);
+            [new(this, new BackupSource("db", DateTimeOffset.UnixEpoch.AddDays(1)))], default);
     }
 }

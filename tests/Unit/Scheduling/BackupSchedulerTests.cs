@@ -23,6 +23,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
     private readonly BackupScheduler _scheduler;
     private TaskCompletionSource<ClusterState> _changed = new();
     private string? _failing;
+    private string? _failingVolume;
     private string? _hanging;
     private long _spareBytes = long.MaxValue;
     private int _refusals;
@@ -80,9 +81,56 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
                 $"backup run {Common} --socket /socket --local --naming-key-file /n --freeze" + owner,
                 $"backup prune {Common} --keep-last 1 --keep-daily 7 --keep-weekly 4 --keep-monthly 0 --yes" +
                     owner + " --schedule-hours 24",
-                $"backup verify {Common} --restore --scratch /s --key-file /k --check /p",
+                $"backup verify s3://bucket/a b v/{s_start.ToUnixTimeMilliseconds()} --credentials-file /c " +
+                    "--restore --scratch /s --key-file /k --check /p",
             ],
             _lines.Select(one => string.Join(' ', one.Line)), StringComparer.Ordinal);
+    }
+
+    [Fact]
+    public async Task TheVolumesThatAScheduleNamesAreOneGroupAndARepositoryIsPrunedOnce()
+    {
+        List<string> ids = [];
+        foreach (string name in (string[])["db", "log"])
+        {
+            _world.Done(ClusterWorld.Volume(name, 1, 2, 3));
+            _world.Done(new ChangeVolume(name, _world.Version(name)) { Standing = VolumeStanding.Ready });
+            ids.Add(_world.State.Volume(name)!.Id);
+        }
+
+        _world.Done(new SetSchedule("app", true, new ScheduleRecord("app", ids, null)
+        {
+            Backups = Volume.BackupSchedule! with { Name = "app" },
+        }));
+        async Task<string[]> PassAsync()
+        {
+            _lines.Clear();
+            while (_scheduler.NextOf(BackupGroups.OfNode(_world.State, 1)) is var (volume, work))
+            {
+                await _scheduler.WorkAsync(volume, work, default);
+            }
+
+            return [.. _lines.Select(one => $"{one.Line[1]} {one.Line[3].Split('/')[0]}")];
+        }
+
+        Assert.Equal(["run db,log", "run v", "prune db", "verify db", "verify v"], await PassAsync());
+        Assert.Equal(3, _lines[2].Line.Count(word => word == "--schedule"));
+
+        _clock.Now += s_day;
+        _failingVolume = "log";
+        Assert.Equal(["run db,log", "run db", "run log", "run v", "prune v"], await PassAsync());
+        BackupHistory history = _world.State.Volume("db")!.NamedBackups!["app"];
+        Assert.StartsWith("db and log were not backed up at one moment", history.LastRun!.Problem);
+        Assert.Equal(NowMs, history.LastGood!.AtMs);
+    }
+
+    [Fact]
+    public async Task ABackupInAnotherRepositoryDoesNotCountForTheSchedule()
+    {
+        _failing = "run";
+        await PassAsync(s_day * 2, s_hour);
+        _world.Done(new RecordBackup("v", Volume.Id, BackupWork.Backup, new(NowMs, "/elsewhere")));
+        Assert.True(ScheduleRules.IsOverdue(Volume, NowMs));
     }
 
     [Fact]
@@ -295,11 +343,19 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
             await Task.Delay(Timeout.InfiniteTimeSpan, _clock, over);
         }
 
-        if (line[1] == "run" && _failing != "run")
+        string[] volumes = line[3].Split(',');
+        if (line[1] == _failing || volumes.Contains(_failingVolume))
         {
-            _world.Done(new RecordBackup("v", Volume.Id, BackupWork.Backup, new(NowMs, line[2])));
+            return new("it\nbroke");
         }
 
-        return line[1] == _failing ? new("it\nbroke") : null;
+        foreach (string name in volumes.Where(_ => line[1] == "run"))
+        {
+            _world.Done(new RecordBackup(
+                name, _world.State.Volume(name)!.Id, BackupWork.Backup,
+                new(NowMs, line[2]) { Id = $"{name}/{NowMs}" }));
+        }
+
+        return null;
     }
 }

@@ -48,6 +48,12 @@ internal static class ClusterSamples
                 MetricCatalog.BackupSuccess, [volume], (facts.Record.Backups?.LastGood?.AtMs ?? 0) / 1000.0);
         }
 
+        foreach (ScheduledBackupsView one in facts.View.ScheduledBackups ?? [])
+        {
+            yield return new(MetricCatalog.ScheduledBackupTime, [volume, one.Schedule ?? ""],
+                (one.LastBackup?.At?.ToUnixTimeMilliseconds() ?? 0) / 1000.0);
+        }
+
         if (facts.View.Standby?.AgeSeconds is { } age)
         {
             yield return new(MetricCatalog.StandbyAge, [volume], age);

@@ -130,6 +130,11 @@ internal static class MetricCatalog
         "qublk_backup_last_success_timestamp_seconds", Gauge,
         "The point in time of the last good backup; 0 if a schedule has made none.", "volume");
 
+    public static Metric ScheduledBackupTime { get; } = new(
+        "qublk_scheduled_backup_timestamp_seconds", Gauge,
+        "The point in time of the last good backup in a schedule's repository; 0 if there is none.", "volume",
+        "schedule");
+
     public static Metric ServiceState { get; } = new(
         "qublk_service_state", Gauge, "1 for the state that a service is in, and for its host.",
         "service", "node", "state");
@@ -186,7 +191,7 @@ internal static class MetricCatalog
         Finding, SpareReplicas, Stage, MissingBytes, NodeReachable, BackupSuccess, ExcludedReplicas, Witness,
         NvmePath, AccessExpiry,
         VolumeInfo, VolumeLabel, WantedReplicas, Limit, Snapshots, SnapshotBytes, SnapshotTime, StandbyAge,
-        ScheduledSnapshotTime, ServiceState,
+        ScheduledSnapshotTime, ScheduledBackupTime, ServiceState,
     ];
 
     public static IReadOnlyList<Metric> All { get; } = [.. OfNode, .. OfCluster];

@@ -5,51 +5,53 @@ namespace Ublk.Node.Snapshots.Scheduling;
 /// <summary>The command lines that carry out a backup schedule, without the program's name.</summary>
 internal static class BackupLines
 {
-    /// <summary>Makes a backup.</summary>
+    /// <summary>Makes a backup of a group.</summary>
     /// <param name="socket">The daemon's admin socket.</param>
-    public static string[] Run(VolumeRecord volume, BackupScheduleRecord schedule, string socket) =>
+    public static string[] Run(VolumeRecord[] group, BackupScheduleRecord schedule, string socket) =>
     [
-        .. Verb("run", volume.Name, schedule), "--socket", socket, "--local",
-        .. Option("--naming-key-file", schedule.NamingKeyFile), .. Flag("--freeze", schedule.Freezes),
-        .. Owner(volume, schedule),
+        .. Verb("run", string.Join(',', group.Select(volume => volume.Name)), schedule), "--socket", socket,
+        "--local", .. Option("--naming-key-file", schedule.NamingKeyFile),
+        .. Flag("--freeze", schedule.Freezes), .. group.SelectMany(Owner),
     ];
 
-    /// <summary>Deletes the old backups that the schedule has made; null if all are kept.</summary>
-    public static string[]? Prune(VolumeRecord volume, BackupScheduleRecord schedule) =>
+    /// <summary>
+    /// Deletes the old backups that the volumes' schedules have made; null if all are kept.
+    /// </summary>
+    public static string[]? Prune(VolumeRecord[] volumes, BackupScheduleRecord schedule) =>
         schedule.Keep is not { } keep ? null :
         [
-            .. Verb("prune", volume.Name, schedule),
+            .. Verb("prune", volumes[0].Name, schedule),
             "--keep-last", $"{keep.Last}", "--keep-daily", $"{keep.Daily}",
             "--keep-weekly", $"{keep.Weekly}", "--keep-monthly", $"{keep.Monthly}",
             .. Option("--keep-hourly", keep.Hourly > 0 ? $"{keep.Hourly}" : null),
             .. Option("--keep-yearly", keep.Yearly > 0 ? $"{keep.Yearly}" : null), "--yes",
-            .. Owner(volume, schedule), "--schedule-hours", $"{(int)schedule.Period.Length().TotalHours}",
+            .. volumes.SelectMany(Owner), "--schedule-hours", $"{(int)schedule.Period.Length().TotalHours}",
         ];
 
     /// <summary>Looks for a backup; without one, lists those of a name that no volume can have.</summary>
     public static string[] Probe(BackupScheduleRecord schedule, string? backup) =>
         backup is null ? Verb("list", "0", schedule) : [.. Verb("verify", backup, schedule), "--quick"];
 
-    /// <summary>Restores the volume's newest backup on trial.</summary>
+    /// <summary>Restores the volume's newest backup on trial, with the others of its group.</summary>
     /// <param name="scratch">The directory for the image.</param>
     public static string[] Trial(VolumeRecord volume, BackupScheduleRecord schedule, string scratch) =>
     [
-        .. Verb("verify", NewestOf(volume, schedule), schedule), "--restore", "--scratch", scratch,
+        .. Verb("verify", NewestOf(volume), schedule), "--restore", "--scratch", scratch,
         .. Option("--key-file", schedule.Trial?.RestoreKeyFile),
         .. Option("--check", schedule.Trial?.CheckProgram),
     ];
 
     // The volume's name is refused if the repository has backups of another volume with that name.
-    private static string NewestOf(VolumeRecord volume, BackupScheduleRecord schedule) =>
-        volume.Backups?.LastGood is { Id: { } backup } good && good.Repository == schedule.Repository
-            ? backup : volume.Name;
+    private static string NewestOf(VolumeRecord volume) =>
+        ScheduleRules.LastGoodOf(volume)?.Id ?? volume.Name;
 
     // With the volume's ID, because an earlier volume, or one of another cluster, may have the same name.
-    private static string[] Owner(VolumeRecord volume, BackupScheduleRecord schedule) =>
-    [
-        "--schedule",
-        string.Join(' ', (schedule.Keep?.Kinds() ?? []).Prepend($"{volume.Id}/{schedule.Name}")),
-    ];
+    private static string[] Owner(VolumeRecord volume)
+    {
+        BackupScheduleRecord schedule = volume.BackupSchedule!;
+        IEnumerable<string> kinds = schedule.Keep?.Kinds() ?? [];
+        return ["--schedule", string.Join(' ', kinds.Prepend($"{volume.Id}/{schedule.Name}"))];
+    }
 
     private static string[] Verb(string verb, string subject, BackupScheduleRecord schedule) =>
     [

@@ -24,6 +24,9 @@ internal sealed class BackupScheduler(
 {
     // A child that hangs keeps all other volumes waiting, and must be gone before its own next run.
     private static readonly TimeSpan s_limit = TimeSpan.FromHours(20);
+
+    // A repository is pruned once for all volumes that were due, but no later than this after the first.
+    private static readonly TimeSpan s_roundLimit = TimeSpan.FromHours(1);
     private static readonly TimeSpan s_recordPause = TimeSpan.FromSeconds(2);
 
     private long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
@@ -39,34 +42,98 @@ internal sealed class BackupScheduler(
                 select ((VolumeRecord, BackupWork)?)(volume, work.Value)).FirstOrDefault();
     }
 
-    /// <summary>Does one piece of work; a change of the schedule or a stop leaves it due.</summary>
+    /// <summary>
+    /// Does a volume's work, and that which goes with it. A change of a schedule or a stop leaves it due.
+    /// </summary>
     public async Task WorkAsync(VolumeRecord volume, BackupWork work, CancellationToken ending)
     {
-        BackupScheduleRecord schedule = volume.BackupSchedule!;
+        VolumeRecord[][] groups = BackupGroups.Beside(volume, metadata.State);
+        if (work == BackupWork.Trial)
+        {
+            // An operator may have backed up one of them alone since then.
+            VolumeRecord[] tried =
+            [
+                volume,
+                .. groups.Take(1).SelectMany(group => group).Where(
+                    one => one.Id != volume.Id && TimeOfNewest(one) is { } at && at == TimeOfNewest(volume)),
+            ];
+            await ReportAsync(tried, work, await WatchAsync(tried, TryRestoreAsync, ending), ending);
+            return;
+        }
+
+        List<VolumeRecord> unpruned = [];
+        long began = time.GetTimestamp();
+        foreach (VolumeRecord[] group in groups.Where(group => NextOf(group)?.Work == BackupWork.Run)
+            .TakeWhile(_ => time.GetElapsedTime(began) < s_roundLimit))
+        {
+            WorkResult? result = await WatchAsync(group, BackUpAsync, ending);
+            if (result is { Problem: null } && volume.BackupSchedule!.Keep is not null)
+            {
+                unpruned.AddRange(group);
+            }
+            else
+            {
+                await ReportAsync(group, work, result, ending);
+            }
+        }
+
+        if (unpruned.Where(one => IsCurrent(one, metadata.State)).ToArray() is [_, ..] made)
+        {
+            await ReportAsync(made, work, await WatchAsync(made, PruneAsync, ending), ending);
+        }
+    }
+
+    // The backups of a group have the same time in their names.
+    private static string? TimeOfNewest(VolumeRecord volume) =>
+        ScheduleRules.LastGoodOf(volume)?.Id?.Split('/')[^1];
+
+    private static bool IsCurrent(VolumeRecord volume, ClusterState state) =>
+        NewestOf(volume, state) is { Standing: VolumeStanding.Ready } now && now.Id == volume.Id &&
+        ScheduleRules.AreAlike(now.BackupSchedule, volume.BackupSchedule);
+
+    // Null if the work was given up, because the daemon stops or one of the schedules has changed.
+    private async Task<WorkResult?> WatchAsync(
+        VolumeRecord[] volumes, Func<VolumeRecord[], CancellationToken, Task<string?>> work,
+        CancellationToken ending)
+    {
         using var limit = new CancellationTokenSource(s_limit, time);
         using var over = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, ending);
-        Task changed = UntilChangedAsync(volume, over.Token);
-        Task<string?> working = work == BackupWork.Trial
-            ? TryRestoreAsync(volume, schedule, over.Token) : BackUpAsync(volume, schedule, over.Token);
+        Task changed = UntilChangedAsync(volumes, over.Token);
+        if (changed.IsCompleted)
+        {
+            return null;
+        }
+
+        Task<string?> working = work(volumes, over.Token);
         _ = await Task.WhenAny(changed, working);
         await over.CancelAsync();
         await Task.WhenAll(changed, working).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (ending.IsCancellationRequested || (working.IsCanceled && !limit.IsCancellationRequested))
         {
-            return;
+            return null;
         }
 
-        string? problem = working.IsCanceled ? $"it was stopped after {s_limit.TotalHours} hours"
-            : working.Exception?.InnerException?.Message ?? await working;
-        BackupResultRecord? good = NewestOf(volume, metadata.State)?.Backups?.LastGood;
-        var result = new BackupResultRecord(NowMs, schedule.Repository)
+        return new WorkResult(working.IsCanceled ? $"it was stopped after {s_limit.TotalHours} hours"
+            : working.Exception?.InnerException?.Message ?? await working);
+    }
+
+    private async Task ReportAsync(
+        VolumeRecord[] volumes, BackupWork work, WorkResult? ended, CancellationToken ending)
+    {
+        foreach (VolumeRecord volume in volumes.Where(_ => ended is not null))
         {
-            Id = problem is null && good?.Repository == schedule.Repository ? good.Id : null,
-            Problem = problem is null ? null : ScheduleRules.Fitted(problem),
-        };
-        context.Tell(work == BackupWork.Trial ? NoteOfTrial(volume, result) : NoteOfRun(volume, result));
-        await RecordAsync(
-            new RecordBackup(volume.Name, volume.Id, work, result) { Schedule = schedule.Name }, ending);
+            BackupScheduleRecord schedule = volume.BackupSchedule!;
+            string? newest =
+                NewestOf(volume, metadata.State) is { } now ? ScheduleRules.LastGoodOf(now)?.Id : null;
+            var result = new BackupResultRecord(NowMs, schedule.Repository)
+            {
+                Id = ended!.Problem is null ? newest : null,
+                Problem = ended.Problem is { } problem ? ScheduleRules.Fitted(problem) : null,
+            };
+            context.Tell(work == BackupWork.Trial ? NoteOfTrial(volume, result) : NoteOfRun(volume, result));
+            await RecordAsync(
+                new RecordBackup(volume.Name, volume.Id, work, result) { Schedule = schedule.Name }, ending);
+        }
     }
 
     private static VolumeRecord? NewestOf(VolumeRecord volume, ClusterState state) =>
@@ -103,38 +170,48 @@ internal sealed class BackupScheduler(
             : new ControlNote(EventKinds.TrialRecovered, volume.Name, $"{what} has passed again");
     }
 
-    private async Task<string?> BackUpAsync(
-        VolumeRecord volume, BackupScheduleRecord schedule, CancellationToken over)
+    private async Task<string?> BackUpAsync(VolumeRecord[] group, CancellationToken over)
     {
-        string[] run = BackupLines.Run(volume, schedule, context.Socket);
-        string[]? prune = BackupLines.Prune(volume, schedule);
+        BackupScheduleRecord schedule = group[0].BackupSchedule!;
+        string[] run = BackupLines.Run(group, schedule, context.Socket);
         ChildFailure? failure = await context.RunAsync(run, over);
 
         // Retention counts only the backups that exist, so it takes none that the new one would have left.
-        if (prune is not null && failure is { IsRepositoryFull: true } &&
+        if (failure is { IsRepositoryFull: true } && BackupLines.Prune(group, schedule) is { } prune &&
             await context.RunAsync(prune, over) is null)
         {
             failure = await context.RunAsync(run, over);
         }
 
-        if (failure is not null || prune is null)
+        if (failure is null or { IsRepositoryFull: true } || group.Length == 1)
         {
             return failure?.Problem;
         }
 
-        return await context.RunAsync(prune, over) is { } unpruned
-            ? $"the backup was made, but the old ones were not deleted: {unpruned.Problem}" : null;
+        // One volume that cannot be cut must not leave the others without any backup.
+        foreach (VolumeRecord volume in group)
+        {
+            _ = await context.RunAsync(BackupLines.Run([volume], schedule, context.Socket), over);
+        }
+
+        return $"{Phrase.And([.. group.Select(volume => volume.Name)])} were not backed up at one moment: " +
+            failure.Problem;
     }
 
-    private async Task<string?> TryRestoreAsync(
-        VolumeRecord volume, BackupScheduleRecord schedule, CancellationToken over)
+    private async Task<string?> PruneAsync(VolumeRecord[] volumes, CancellationToken over) =>
+        await context.RunAsync(BackupLines.Prune(volumes, volumes[0].BackupSchedule!)!, over) is { } failure
+            ? $"the backup was made, but the old ones were not deleted: {failure.Problem}" : null;
+
+    private async Task<string?> TryRestoreAsync(VolumeRecord[] group, CancellationToken over)
     {
+        (VolumeRecord volume, BackupScheduleRecord schedule) = (group[0], group[0].BackupSchedule!);
         string? named = schedule.Trial!.Scratch;
-        if (named is null && context.SpareBytes() is var spare && spare < volume.Configuration.SizeBytes)
+        long sizeBytes = group.Sum(one => one.Configuration.SizeBytes);
+        if (named is null && context.SpareBytes() is var spare && spare < sizeBytes)
         {
-            return $"the image may take {Sizes.Format(volume.Configuration.SizeBytes)}, but the disk of " +
-                $"the replicas can spare only {Sizes.Format(Math.Max(0, spare))}; set the schedule again " +
-                "with --scratch and a directory on another disk";
+            return $"the image may take {Sizes.Format(sizeBytes)}, but the disk of the replicas can spare " +
+                $"only {Sizes.Format(Math.Max(0, spare))}; set the schedule again with --scratch and a " +
+                "directory on another disk";
         }
 
         try
@@ -158,11 +235,10 @@ internal sealed class BackupScheduler(
     }
 
     // Work must not go on with settings that were withdrawn, least of all the deletion of backups.
-    private async Task UntilChangedAsync(VolumeRecord volume, CancellationToken over)
+    private async Task UntilChangedAsync(VolumeRecord[] volumes, CancellationToken over)
     {
         ClusterState state = metadata.State;
-        while (NewestOf(volume, state) is { Standing: VolumeStanding.Ready } now && now.Id == volume.Id &&
-            ScheduleRules.AreAlike(now.BackupSchedule, volume.BackupSchedule))
+        while (Array.TrueForAll(volumes, volume => IsCurrent(volume, state)))
         {
             state = await metadata.ChangedAsync(state.Revision, over);
         }
@@ -172,4 +248,7 @@ internal sealed class BackupScheduler(
     private Task<CommandAnswer> RecordAsync(RecordBackup record, CancellationToken ending) =>
         new Retry(s_recordPause, time).CallAsync(
             () => metadata.ExecuteAsync(record, ending), failure => failure is MetadataException, ending);
+
+    /// <param name="Problem">Null if the work has succeeded.</param>
+    private sealed record WorkResult(string? Problem);
 }

@@ -76,9 +76,8 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
     /// <summary>Runs the backup schedules that name a node.</summary>
     private Task RunAsync(BackupScheduler scheduler, uint node, CancellationToken ending)
     {
-        (VolumeRecord Volume, BackupWork Work)? NextIn(ClusterState state) => scheduler.NextOf(
-            state.Volumes.Where(IsUsable).SelectMany(volume => volume.ByBackupSchedule(state))
-                .Where(volume => volume.BackupSchedule!.Node == node));
+        (VolumeRecord Volume, BackupWork Work)? NextIn(ClusterState state) =>
+            scheduler.NextOf(BackupGroups.OfNode(state, node));
         bool isFirst = true;
         return RepeatAsync(
             async () =>

@@ -1,6 +1,7 @@
 using Ublk.Backups;
 using Ublk.Backups.S3;
 using Ublk.Common;
+using Ublk.Replication.Snapshots;
 using Ublk.Testing;
 using Xunit;
 
@@ -36,9 +37,11 @@ public sealed class S3StoreTests
         Assert.Equal(noise[5..7], await store.GetAsync("chunks-not", default));
         Assert.Equal(noise, await store.GetAsync(all[^1].Key, default));
         Assert.Empty((await store.GetAsync(all[0].Key, default))!);
-        Assert.Equal(noise[..10], await store.GetAsync(all[^1].Key, 10, default));
-        Assert.Equal(noise[5..7], await store.GetAsync("chunks-not", 10, default));
-        Assert.Empty((await store.GetAsync(all[0].Key, 10, default))!);
+        Assert.Equal(noise[..10], await store.GetAsync(all[^1].Key, new ByteRange(0, 10), default));
+        Assert.Equal(noise[5..7], await store.GetAsync("chunks-not", new ByteRange(0, 10), default));
+        Assert.Equal(noise[70_000..70_009],
+            await store.GetAsync(all[^1].Key, new ByteRange(70_000, 9), default));
+        Assert.Empty((await store.GetAsync(all[0].Key, new ByteRange(0, 10), default))!);
         Assert.All(await store.ListAsync("", default).ToListAsync(), found => Assert.InRange(
             found.Written, DateTimeOffset.UtcNow.AddMinutes(-30), DateTimeOffset.UtcNow.AddMinutes(1)));
 

@@ -38,11 +38,22 @@ function snapshotList({ name, snapshots: all, standby }, latest) {
 }
 
 // The metadata has only the last results. The repository has the list, and reading it may need keys.
-function backupList({ name, lastBackup, lastBackupFailure, lastTrialRestore, backupSchedule, schedules }) {
+function backupList(volume) {
+  const { name, lastBackup, backupSchedule, schedules, scheduledBackups = [] } = volume;
   const named = schedules?.filter(schedule => schedule.backups) ?? [];
+  const isScheduled = result => scheduledBackups.some(one => one.repository === result?.repository);
   const results = [
-    ['Last good backup', lastBackup], ['Last attempt', lastBackupFailure],
-    ['Trial restore', lastTrialRestore], ...named.map(one => [`Schedule ${one.name}`, one.lastRun]),
+    ...scheduledBackups.flatMap(one => {
+      const of = one.schedule ? ` of schedule ${one.schedule}` : '';
+      return [
+        [`Last good backup${of}${one.isOverdue ? ' (overdue)' : ''}`, one.lastBackup],
+        [`Last attempt${of}`, one.lastFailure], [`Trial restore${of}`, one.lastTrialRestore],
+      ];
+    }),
+    ...[
+      ['Last good backup', lastBackup], ['Last attempt', volume.lastBackupFailure],
+      ['Trial restore', volume.lastTrialRestore],
+    ].filter(([, result]) => !isScheduled(result)),
   ].filter(([, result]) => result);
   const planned = [backupSchedule, ...named.map(one => one.backups)].filter(Boolean);
   const repositories =
@@ -52,13 +63,15 @@ function backupList({ name, lastBackup, lastBackupFailure, lastTrialRestore, bac
     planned.length === 0 && h('p', { class: 'dim' }, results.length === 0 ? 'None.' : 'No schedule.'),
     planned.map(({ every, node, repository }) =>
       h('p', { class: 'dim' }, `Every ${every ?? 'day'} to ${repository}`, node && `, by node ${node}`, '.')),
+    scheduledBackups.filter(one => !one.lastBackup).map(one =>
+      h('p', {}, status('warning', 'none'), ` No backup is known in ${one.repository}.`)),
     results.length > 0 && h('ul', {}, results.map(backup)),
     [...repositories].map(([path, node]) => command(`qublk backup list ${shellWord(path)} ${name}`, node)),
     planned.length === 0 && command(`qublk backup schedule set REPO ${name}`));
 }
 
 function backup([title, { at, repository, dataBytes, problem }]) {
-  return h('li', { key: title }, h('span', { class: 'dim' }, time(at)), ` ${title} `,
+  return h('li', { key: `${title} ${repository}` }, h('span', { class: 'dim' }, time(at)), ` ${title} `,
     problem ? [status('warning', 'failed'), ` in ${repository}: `, problem]
       : [`in ${repository}`, dataBytes !== undefined && `, ${bytes(dataBytes)}`]);
 }

@@ -1,0 +1,75 @@
+using Ublk.Replication.Snapshots;
+
+namespace Ublk.Backups;
+
+/// <summary>An earlier backup, and what has changed since.</summary>
+internal sealed record Increment(Manifest Parent, IReadOnlyList<ByteRange> Changed);
+
+/// <summary>Does and counts the reads and uploads of one backup. Thread-safe.</summary>
+/// <param name="stock">What the repository had when the run began.</param>
+internal sealed class BackupTransfer(
+    BackupRepository repository, RepositoryLock held, ChunkIndex stock, IFrozenImage image,
+    Action<double> progress) : IDisposable
+{
+    // A distant store has more chunks in flight than the volume's disk should get reads.
+    private readonly SemaphoreSlim _reads = new(BackupRepository.InFlight);
+    private readonly HashSet<ChunkName> _stored = [];
+    private long _readBytes;
+    private long _storedBytes;
+
+    public IFrozenImage Image => image;
+
+    public ChunkIndex Stock => stock;
+
+    /// <summary>About how much is going to be read.</summary>
+    public long ExpectedBytes { get; set; }
+
+    public long ReadBytes => _readBytes;
+
+    public long StoredBytes => _storedBytes;
+
+    /// <summary>The objects that it has stored; to be read when it has ended.</summary>
+    public IReadOnlyCollection<ChunkName> Stored => _stored;
+
+    public async Task ReadAsync(long offsetBytes, Memory<byte> buffer, CancellationToken ended)
+    {
+        held.Require();
+        await _reads.WaitAsync(ended);
+        try
+        {
+            await image.ReadAsync(offsetBytes, buffer, ended);
+        }
+        finally
+        {
+            _ = _reads.Release();
+        }
+
+        progress(Math.Min(1, (double)Interlocked.Add(ref _readBytes, buffer.Length) / ExpectedBytes));
+    }
+
+    /// <summary>Whether the caller is to store an object: nobody else has, or is about to.</summary>
+    /// <param name="sizeBytes">The size that it must have; null if that is not known.</param>
+    public bool Claims(ChunkName name, int? sizeBytes = null)
+    {
+        lock (_stored)
+        {
+            return !stock.Has(name, sizeBytes) && _stored.Add(name);
+        }
+    }
+
+    public async Task PutAsync(
+        ChunkName name, bool isPack, ReadOnlyMemory<byte> bytes, CancellationToken ended)
+    {
+        await repository.Store.PutAsync(repository.KeyOf(name, isPack), bytes, ended);
+        _ = Interlocked.Add(ref _storedBytes, bytes.Length);
+    }
+
+    /// <summary>Notes that a pack has turned out to be damaged.</summary>
+    public Task DistrustAsync(ChunkName pack)
+    {
+        stock.Distrust(pack);
+        return repository.NoteAsync(pack, isDamaged: true, CancellationToken.None);
+    }
+
+    public void Dispose() => _reads.Dispose();
+}

@@ -1,0 +1,55 @@
+namespace Ublk.Backups;
+
+/// <summary>
+/// Decides which backups a prune keeps. The backups of a group stay or go together. No I/O.
+/// </summary>
+/// <param name="all">The names of all backups.</param>
+/// <param name="heads">The first lines of those that the request may delete, if they can be read.</param>
+/// <param name="spared">The protected backups.</param>
+internal sealed class Expiry(
+    PruneRequest request, IReadOnlyList<string> all, IReadOnlyDictionary<string, Manifest> heads,
+    IReadOnlySet<string> spared, DateTimeOffset now)
+{
+    private readonly HashSet<string> _all = new(all, StringComparer.Ordinal);
+    private readonly ILookup<string, BackupOwner> _owners =
+        request.Owners.ToLookup(owner => owner.Schedule, StringComparer.Ordinal);
+
+    /// <param name="damaged">The backups that are known not to be whole.</param>
+    public HashSet<string> Kept(HashSet<string> damaged)
+    {
+        HashSet<string> kept = new(all.Except(request.Delete.SelectMany(GroupOf)), StringComparer.Ordinal);
+        if (request.Keep is null)
+        {
+            return kept;
+        }
+
+        // A schedule knows its backups by the volume's ID, so also those from before a rename.
+        Candidate[] judged =
+        [
+            .. from name in all
+               where kept.Contains(name) && IsJudged(name) && !GroupOf(name).Any(spared.Contains)
+               let isWhole = GroupOf(name).All(member => _all.Contains(member) && !damaged.Contains(member))
+               select new Candidate(name, heads[name].Mark.Volume, isWhole)
+               {
+                   CountedAs = request.Owners.Count > 0 ? heads[name].Source.Owner!.Schedule : null,
+               },
+        ];
+        IEnumerable<string> retained = request.Keep.Kept(judged, now).SelectMany(GroupOf);
+        kept.ExceptWith(judged.SelectMany(one => GroupOf(one.Name)).Except(retained, StringComparer.Ordinal));
+        return kept;
+    }
+
+    private IEnumerable<string> GroupOf(string name) =>
+        (heads.GetValueOrDefault(name)?.Source.Members ?? []).Append(name);
+
+    private bool IsJudged(string name)
+    {
+        if (request.Owners.Count == 0)
+        {
+            return request.Volume is null || BackupNames.VolumeOf(name) == request.Volume;
+        }
+
+        return heads[name].Source.Owner is { } maker &&
+            _owners[maker.Schedule].Any(owner => owner.Governs(maker));
+    }
+}

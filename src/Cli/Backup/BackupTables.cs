@@ -1,0 +1,135 @@
+using Ublk.Cli.Snapshot;
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+
+namespace Ublk.Cli.Backup;
+
+/// <summary>Prints the results of backups, for each volume and schedule.</summary>
+internal static class BackupTables
+{
+    /// <summary>The newest good backup in any repository; null if the cluster knows of none.</summary>
+    public static BackupOutcome? NewestOf(VolumeView volume) =>
+        ResultsOf(volume).Select(one => one.Results.LastBackup).MaxBy(good => good?.At);
+
+    /// <summary>The rows of 'volume show' and 'backup schedule show'.</summary>
+    public static void Rows(VolumeView volume, Output output)
+    {
+        foreach ((ScheduledBackupsView one, _) in ResultsOf(volume))
+        {
+            string of = one.Schedule is { } name ? $"of schedule {name}: " : "";
+            output.Row("last backup", of +
+                (one.LastBackup is { } good ? Describe(good) : $"none yet in {one.Repository}") +
+                (one.IsOverdue ? "; OVERDUE" : ""));
+            if (one.LastFailure is { } failure)
+            {
+                output.Row("failed backup", of + Describe(failure));
+            }
+
+            if (one.LastTrialRestore is { } trial)
+            {
+                output.Row("trial restore", of + Describe(trial));
+            }
+        }
+    }
+
+    /// <summary>The table of 'status'; nothing in a cluster that makes no backups.</summary>
+    public static void Status(IReadOnlyList<VolumeView> volumes, IReadOnlyList<NodeView> nodes, Output output)
+    {
+        if (!volumes.Any(volume => ResultsOf(volume).Any()))
+        {
+            return;
+        }
+
+        output.Say("");
+        output.Table(
+            ["VOLUME", "LAST GOOD BACKUP", "TRIAL RESTORE", "SCHEDULE", "REPOSITORY"],
+            volumes.SelectMany(volume => ResultsOf(volume)
+                .Select(one => Cells(volume, one.Results, one.Schedule))
+                .DefaultIfEmpty([volume.Name, "never", "-", "-", "-"])));
+        Warnings(volumes, nodes, output);
+    }
+
+    /// <summary>A line for each schedule that does not give what it promises.</summary>
+    public static void Warnings(IEnumerable<VolumeView> volumes, IReadOnlyList<NodeView> nodes, Output output)
+    {
+        foreach (VolumeView volume in volumes)
+        {
+            foreach (string notice in ScheduleNotice.Of(volume, nodes))
+            {
+                output.Say(notice);
+            }
+
+            foreach ((ScheduledBackupsView one, _) in ResultsOf(volume))
+            {
+                string what = volume.Name + (one.Schedule is { } name ? $" from schedule {name}" : "");
+                if (one.LastFailure is { } failure)
+                {
+                    output.Say($"the last backup of {what} failed at {failure.At:u}: {failure.Problem}");
+                }
+
+                if (one.LastTrialRestore is { Problem: { } problem } trial)
+                {
+                    output.Say($"the last trial restore of {what} failed at {trial.At:u}: {problem}");
+                }
+
+                if (one.IsOverdue)
+                {
+                    output.Say($"the backup of {what} is overdue; see 'qublk volume explain {volume.Name}'");
+                }
+            }
+        }
+    }
+
+    public static string Describe(BackupOutcome outcome) =>
+        $"{outcome.At:u}, {(outcome.Backup is { } backup ? $"{backup} in" : "to")} {outcome.Repository}" +
+        (outcome.Problem is { } problem ? $", failed: {problem}" : "");
+
+    private static string[] Cells(
+        VolumeView volume, ScheduledBackupsView one, BackupScheduleSettings? schedule) =>
+    [
+        volume.Name,
+        (one.LastBackup is { } good ? $"{good.At:u}" : "never") + (one.IsOverdue ? " OVERDUE" : ""),
+        one.LastTrialRestore is { } trial ? $"{trial.At:u}{(trial.Problem is null ? "" : " failed")}" : "-",
+        (one.Schedule is { } name ? $"{name}: " : "") + schedule switch
+        {
+            null => "-",
+            { IsStranded: true } => "STOPPED",
+            { Every: null } => $"{schedule.At} UTC on {schedule.Node}",
+            _ => $"{SnapshotTables.When(schedule)} on {schedule.Node}",
+        },
+        one.Repository,
+    ];
+
+    // One entry for each schedule, and one without a schedule for each other repository of a last result.
+    private static IEnumerable<(ScheduledBackupsView Results, BackupScheduleSettings? Schedule)> ResultsOf(
+        VolumeView volume)
+    {
+        NamedSchedule[] schedules = [.. ScheduleNotice.SchedulesOf(volume)];
+        foreach (NamedSchedule schedule in schedules)
+        {
+            // An older daemon tells only the volume's last results.
+            ScheduledBackupsView last = LastIn(volume, schedule.Backups!.Repository);
+            ScheduledBackupsView own =
+                volume.ScheduledBackups?.FirstOrDefault(one => one.Schedule == schedule.Name)
+                ?? last with { Schedule = schedule.Name };
+            yield return (own with { LastFailure = own.LastFailure ?? last.LastFailure }, schedule.Backups);
+        }
+
+        BackupOutcome?[] results = [volume.LastBackup, volume.LastBackupFailure, volume.LastTrialRestore];
+        foreach (string repository in results.OfType<BackupOutcome>().Select(one => one.Repository)
+            .Except(schedules.Select(one => one.Backups!.Repository), StringComparer.Ordinal))
+        {
+            yield return (LastIn(volume, repository), null);
+        }
+    }
+
+    private static ScheduledBackupsView LastIn(VolumeView volume, string repository)
+    {
+        BackupOutcome? There(BackupOutcome? result) => result?.Repository == repository ? result : null;
+        return new ScheduledBackupsView(repository, IsOverdue: false)
+        {
+            LastBackup = There(volume.LastBackup), LastFailure = There(volume.LastBackupFailure),
+            LastTrialRestore = There(volume.LastTrialRestore),
+        };
+    }
+}

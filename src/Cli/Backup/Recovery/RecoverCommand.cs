@@ -1,0 +1,211 @@
+using System.CommandLine;
+using Ublk.Backups;
+using Ublk.Cli.Apply;
+using Ublk.Cli.Help;
+using Ublk.Cli.Import;
+using Ublk.Common;
+using Ublk.ControlPlane.Client;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using static Ublk.Cli.Backup.RepositoryOptions;
+
+namespace Ublk.Cli.Backup.Recovery;
+
+/// <summary>Restores a group or a whole cluster. It keeps no state: each volume records its source.</summary>
+internal sealed class RecoverCommand
+{
+    private readonly Argument<string[]> _backups = new("BACKUP")
+    {
+        Description = "VOLUME/TIME, or VOLUME for its newest backup; each with the others of its group " +
+            "(default: the newest of all volumes)",
+        Arity = ArgumentArity.ZeroOrMore,
+    };
+
+    private readonly Option<string[]> _selector = new("--selector", "-l")
+    {
+        Description = "Only the volumes that had these labels, with their groups",
+        HelpName = "KEY=VALUE|KEY!=VALUE|KEY",
+    };
+
+    private readonly Option<string[]> _except = new("--except")
+    {
+        Description = "Leave out this volume; may be repeated", HelpName = "VOLUME",
+    };
+
+    private readonly Option<string?> _suffix = new("--suffix")
+    {
+        Description = "Restore beside the originals, as VOLUME-TEXT, without schedules and services",
+        HelpName = "TEXT",
+    };
+
+    private readonly Option<int?> _replicas = new("--replicas")
+    {
+        Description = "The number of replicas of each volume (default: the original's)", HelpName = "N",
+    };
+
+    private readonly Option<bool> _takeOver = new("--take-over")
+    {
+        Description = "The original cluster is gone for good: also set the backup schedules, and start the " +
+            "services. A missing naming key is written to its file",
+    };
+
+    private readonly Option<bool> _plan = new("--plan") { Description = "Only show what would be done" };
+
+    public Command Build() => RepositorySession.Of(
+        new Verb("recover", "Restore a group of volumes, or all volumes of a lost cluster",
+            "The volumes get their settings and snapshot schedules. The command shows its plan first. " +
+            "If it is interrupted, repeat it.",
+            examples:
+            [
+                "backup recover /mnt/backup --plan", "backup recover /mnt/backup --take-over",
+                "backup recover /mnt/backup db --suffix restored",
+            ])
+        {
+            _backups, _selector, _except, _suffix, _replicas, _takeOver, _plan, KeyFile, NamingKeyFile,
+            AdminVerb.Yes, Wait,
+        }.AsksDaemon(),
+        "the volumes that are restored stay; to go on, repeat the command", RunAsync);
+
+    // A volume that fails does not stop the others, but nothing is started on a part of the volumes.
+    private static async Task<List<RecoveryStep>> CarryOutAsync(RecoveryPlan plan, RepositorySession session)
+    {
+        List<RecoveryStep> steps = [];
+        foreach (RecoveryStep step in plan.Steps)
+        {
+            bool lacksVolumes = steps.Exists(one => one is { Kind: "volume", State: RecoveryStep.Failed });
+            if (step.State != RecoveryStep.Planned || (step.Kind != "volume" && lacksVolumes))
+            {
+                steps.Add(step);
+                continue;
+            }
+
+            try
+            {
+                await step.RunAsync!();
+                steps.Add(step with { State = RecoveryStep.Done });
+            }
+            catch (Exception failure)
+                when (ExitCodes.Of(failure) is not null && !session.Ended.IsCancellationRequested)
+            {
+                steps.Add(step with { State = RecoveryStep.Failed, Problem = failure.Message });
+            }
+        }
+
+        return steps;
+    }
+
+    private async Task<int> RunAsync(RepositorySession session)
+    {
+        string? selector = session.Value(_selector) is [_, ..] terms ? string.Join(',', terms) : null;
+        string? wrong = selector is null ? null : LabelSelector.ProblemOf(selector);
+        RefuseIf(wrong is not null, $"--selector: {wrong}");
+        RefuseIf(selector is not null && session.Parse.GetValue(_backups) is [_, ..],
+            "name backups, or give a selector");
+        RefuseIf(session.Value(_suffix) is not null && session.Value(_takeOver),
+            "--suffix and --take-over exclude each other");
+        using AdminClient cluster = AdminVerb.ClientOf(session.Parse, session.Context.Time);
+        var admin = new AdminSession(session.Parse, session.Output, session.Context, cluster, session.Ended);
+        using BackupRepository repository = await session.OpenAsync();
+        await repository.UnlockReadingAsync(session.Value(KeyFile), session.Ended);
+        RecoveryPlan plan = await session.AttendAsync(
+            "planning", repository, LockKind.Read, (_, _) => PlanAsync(admin, repository, selector));
+        bool hasWork = plan.Steps.Any(step => step.State == RecoveryStep.Planned) && !session.Value(_plan);
+        if (hasWork)
+        {
+            if (!session.Output.IsJson)
+            {
+                RecoveryPlan.Show(plan, session.Output);
+            }
+
+            await session.ConfirmAsync("the planned steps will be carried out");
+            plan = plan with { Steps = await CarryOutAsync(plan, session) };
+        }
+
+        int code = session.Output.Answer(hasWork, plan, BackupJson.Default.RecoveryPlan, RecoveryPlan.Show);
+        if (plan.Steps.Where(step => step.Problem is not null).ToArray() is [_, ..] failed)
+        {
+            return session.Output.Fail(ExitCode.Failure,
+                string.Concat(failed.Select(step => $"{step.Kind} {step.Name}: {step.Problem}\n")) +
+                "remove the causes, and repeat the command");
+        }
+
+        return plan.Lost.Count == 0 ? code
+            : session.Output.Fail(ExitCode.BadImage, $"no backup of {Phrase.And(plan.Lost)} is whole");
+    }
+
+    private async Task<RecoveryPlan> PlanAsync(
+        AdminSession session, BackupRepository repository, string? selector)
+    {
+        string suffix = session.Value(_suffix) is { } text ? $"-{text.TrimStart('-')}" : "";
+        IReadOnlyList<VolumeView> volumes = await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended);
+        IReadOnlyList<string> all = await repository.BackupsAsync(session.Ended);
+        string[] except = [.. (session.Value(_except) ?? []).SelectMany(word => word.Split(','))];
+        if (Array.Find(except, name => !all.Any(one => BackupNames.VolumeOf(one) == name)) is { } unknown)
+        {
+            throw BackupNames.Missing(unknown, repository.Address);
+        }
+
+        string origin = SourceOptions.Backup(session, repository.Address, backup: "").Name;
+        ChunkIndex stock = await repository.StockAsync(session.Ended);
+        stock.TrustsArchive = true;
+        var choice = new RecoveryChoice(
+            repository, new BackupNeeds(repository, stock), all, session.Context.Time, session.Ended)
+        {
+            Except = except,
+            Begun = (from volume in volumes
+                     let source = volume.Filling ?? volume.Origin ?? ""
+                     where source.StartsWith(origin, StringComparison.Ordinal)
+                     let backup = source[origin.Length..]
+                     where all.Contains(backup, StringComparer.Ordinal)
+                     where BackupNames.VolumeOf(backup) + suffix == volume.Name
+                     select backup).ToDictionary(BackupNames.VolumeOf, StringComparer.Ordinal),
+        };
+        await (session.Parse.GetValue(_backups) is [_, ..] named
+            ? choice.NameAsync(named.SelectMany(word => word.Split(','))) : choice.ChooseAsync(selector));
+        Manifest[] chosen = [.. choice.Chosen];
+        if (chosen.Length + choice.Lost.Count == 0)
+        {
+            throw new CommandException(ExitCode.NotFound,
+                $"{repository.Address} has no backups{(selector is null ? "" : " with these labels")}",
+                $"see: qublk backup list {repository.Word}");
+        }
+
+        List<RecoveryStep> steps =
+            [.. chosen.Select(backup => VolumeStep(session, repository, backup, suffix, volumes))];
+        if (suffix == "")
+        {
+            var policies = new PolicySteps(session, repository, volumes, session.Value(_takeOver));
+            steps.AddRange(await policies.PlanAsync(chosen));
+        }
+
+        return new RecoveryPlan(repository.Address, steps, choice.Notes, choice.Lost);
+    }
+
+    private RecoveryStep VolumeStep(
+        AdminSession session, BackupRepository repository, Manifest backup, string suffix,
+        IReadOnlyList<VolumeView> volumes)
+    {
+        string name = RequestRules.Volume(backup.Source.Volume + suffix);
+        FillSource source =
+            SourceOptions.Backup(session, repository.Address, backup.Id) with { IsRecovery = true };
+        VolumeView? found = volumes.FirstOrDefault(one => one.Name == name);
+        if (found is not null && (found.Filling ?? found.Origin) != source.Name)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"volume {name} exists already, and was not restored from {backup.Id}; nothing was done",
+                $"keep it with --except {backup.Source.Volume}, restore beside it with --suffix, or " +
+                "delete it first");
+        }
+
+        return new RecoveryStep("volume", name, $"{backup.Id}, {Sizes.Format(backup.SizeBytes)}",
+            found is { Filling: null } ? RecoveryStep.Done : RecoveryStep.Planned)
+        {
+            RunAsync = async () =>
+            {
+                using var wait = new CommandWait(session);
+                var wanted = new VolumeSpec { Name = name, Replicas = session.Value(_replicas) };
+                _ = await new FillRun(session, wait, wanted, source).CreateAsync();
+            },
+        };
+    }
+}

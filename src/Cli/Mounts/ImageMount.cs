@@ -1,0 +1,160 @@
+using System.ComponentModel;
+using System.Diagnostics;
+using System.Globalization;
+using Ublk.Cli.Disk;
+using Ublk.Common;
+using Ublk.Csi.Mounting;
+using Ublk.Uring;
+
+namespace Ublk.Cli.Mounts;
+
+/// <summary>
+/// Mounts the filesystem of an NBD export read-only, through nbdfuse and a loop device. Both are held only by
+/// the mount, so the kernel ends them when the operator unmounts it, and nothing has to be cleaned up.
+/// </summary>
+internal sealed class ImageMount(TimeProvider time) : IAsyncDisposable
+{
+    private const int SectorBytes = 512;
+
+    private static readonly TimeSpan s_startLimit = TimeSpan.FromSeconds(30);
+
+    private readonly DiskPrograms _programs = new(time);
+    private readonly string _folder = Directory.CreateDirectory(
+        $"/run/qublk-mount-{HexIds.NextText()[..12]}",
+        UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute).FullName;
+
+    private Process? _nbdfuse;
+    private Mount? _mount;
+
+    /// <summary>Where the export is to listen.</summary>
+    public string Socket => $"{_folder}/socket";
+
+    private string FuseFolder => $"{_folder}/fuse";
+
+    private string Image => $"{FuseFolder}/nbd";
+
+    /// <summary>Returns the type of the filesystem.</summary>
+    /// <param name="partition">Its number; null if the image has at most one.</param>
+    public async Task<string> MountAsync(string directory, int blockBytes, int? partition)
+    {
+        await ConnectAsync();
+        (long offset, long? length) = await PartitionAsync(blockBytes, partition);
+        ChildResult probe = await _programs.ResultAsync(
+            "blkid", ["--probe", "--offset", $"{offset}", "--output", "export", Image]);
+        string[] found = probe.Output.Split('\n');
+        string? type = found.FirstOrDefault(line => line.StartsWith("TYPE=", StringComparison.Ordinal))?[5..];
+        if (type is null || !found.Contains("USAGE=filesystem", StringComparer.Ordinal))
+        {
+            throw new CommandException(ExitCode.BadImage,
+                type is null ? "no filesystem was found in it"
+                    : $"it holds {type}, which is not a filesystem",
+                "restore it as a volume instead, see 'qublk volume create --help'");
+        }
+
+        // The device is writable, so that the kernel can replay a journal.
+        string loop = await _programs.RunAsync("losetup",
+        [
+            "--find", "--show", "--sector-size", $"{blockBytes}", "--offset", $"{offset}",
+            "--sizelimit", $"{length ?? 0}", Image,
+        ]);
+        try
+        {
+            _ = Directory.CreateDirectory(directory);
+
+            // XFS refuses a second filesystem with the UUID of a mounted one.
+            string options = type == "xfs" ? "ro,nosuid,nodev,nouuid" : "ro,nosuid,nodev";
+            _ = await _programs.RunAsync("mount", "-t", type, "-o", options, loop, directory);
+            _mount = Mount.At(directory);
+        }
+        finally
+        {
+            // A device that is in use ends with its last user.
+            _ = await _programs.TryAsync("losetup", "--detach", loop);
+        }
+
+        await HideAsync();
+        return type;
+    }
+
+    /// <summary>Completes when the filesystem is unmounted and nobody uses it any more.</summary>
+    public Task EndedAsync(CancellationToken ended) => _nbdfuse!.WaitForExitAsync(ended);
+
+    public async ValueTask DisposeAsync()
+    {
+        // After an unmount, another filesystem may have the directory and the number of the device.
+        if (_nbdfuse is { HasExited: false } && _mount is { } mount &&
+            Mount.At(mount.Target)?.Device == mount.Device)
+        {
+            _ = await _programs.TryAsync("umount", "--lazy", mount.Target);
+        }
+
+        await HideAsync();
+        _nbdfuse?.Kill();
+        _nbdfuse?.Dispose();
+    }
+
+    private async Task ConnectAsync()
+    {
+        _ = Directory.CreateDirectory(FuseFolder);
+        try
+        {
+            // A session of its own keeps the signals of the operator's terminal away.
+            _nbdfuse = Process.Start(ChildProcess.Piped("setsid", "nbdfuse", FuseFolder, "--unix", Socket))!;
+        }
+        catch (Win32Exception failure)
+        {
+            throw new CommandException(
+                ExitCode.Unsupported, $"setsid cannot be started: {ChildProcess.ReasonOf(failure)}",
+                "install util-linux");
+        }
+
+        Task<string> errors = ChildProcess.TailAsync(_nbdfuse.StandardError, 1024, CancellationToken.None);
+        await Polling.AskAsync(
+            () => File.Exists(Image) || _nbdfuse.HasExited, isOver => !isOver, s_startLimit, time);
+        if (!File.Exists(Image))
+        {
+            _nbdfuse.Kill();
+            throw new CommandException(ExitCode.Unsupported,
+                $"nbdfuse has not started: {(await errors).Trim().Split('\n')[0]}",
+                "it needs /dev/fuse; its package is libnbd-bin on Debian and Ubuntu, and else nbdfuse");
+        }
+    }
+
+    private async Task<(long OffsetBytes, long? LengthBytes)> PartitionAsync(int blockBytes, int? wanted)
+    {
+        // partx fails for an image without a partition table.
+        ChildResult table = await _programs.ResultAsync(
+            "partx", ["-g", "--raw", "--sector-size", $"{blockBytes}", "-o", "NR,START,SECTORS", Image]);
+        (long Number, long OffsetBytes, long LengthBytes)[] all =
+        [
+            .. from line in table.LastLines(int.MaxValue)
+               let words = line.Split(' ')
+               let numbers = Array.ConvertAll(words, word => long.Parse(word, CultureInfo.InvariantCulture))
+               select (numbers[0], numbers[1] * SectorBytes, numbers[2] * SectorBytes),
+        ];
+        if (all is [])
+        {
+            return wanted is null ? (0, null)
+                : throw new CommandException(ExitCode.Usage, "it has no partitions", "leave out --partition");
+        }
+
+        string[] names = Array.ConvertAll(all, one => $"{one.Number} ({Sizes.Format(one.LengthBytes)})");
+        return Array.FindAll(all, one => wanted is null || one.Number == wanted) is [var only]
+            ? (only.OffsetBytes, only.LengthBytes)
+            : throw new CommandException(
+                ExitCode.Usage, $"it has the partitions {Phrase.And(names)}", "choose one with --partition");
+    }
+
+    private async Task HideAsync()
+    {
+        if (Mount.At(FuseFolder) is not null)
+        {
+            _ = await _programs.RunAsync("umount", "--lazy", FuseFolder);
+        }
+
+        if (Directory.Exists(_folder))
+        {
+            Directory.Delete(_folder, recursive: true);
+        }
+    }
+}

@@ -1,0 +1,58 @@
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+
+namespace Ublk.Node.Snapshots.Scheduling;
+
+/// <summary>
+/// Decides which volumes a node backs up at one moment, and which it prunes together. Each volume stands for
+/// one of its schedules (<see cref="NamedSchedules.ByBackupSchedule"/>). No I/O.
+/// </summary>
+internal static class BackupGroups
+{
+    /// <summary>Each volume that can be backed up, once for each of its schedules that a node runs.</summary>
+    public static IEnumerable<VolumeRecord> OfNode(ClusterState state, uint node) =>
+        from volume in state.Volumes
+        where volume is { Standing: VolumeStanding.Ready, Unavailability: null }
+        from scheduled in volume.ByBackupSchedule(state)
+        where scheduled.BackupSchedule!.Node == node
+        select scheduled;
+
+    /// <summary>
+    /// The groups whose schedules have the same repository and retention as a volume's, its own group first.
+    /// A group is the volumes that a schedule names, or else those of one service, or else one volume.
+    /// </summary>
+    public static VolumeRecord[][] Beside(VolumeRecord first, ClusterState state)
+    {
+        BackupScheduleRecord schedule = first.BackupSchedule!;
+        return
+        [
+            .. OfNode(state, schedule.Node).Where(one => WorkOf(one.BackupSchedule!) == WorkOf(schedule))
+                .GroupBy(one => (one.BackupSchedule!.Name, KeyOf(one, state)))
+                .OrderBy(group => group.Key != (schedule.Name, KeyOf(first, state)))
+                .Select(group => group.ToArray()),
+        ];
+    }
+
+    // What the commands of a run and a prune get from a schedule, apart from its name.
+    private static BackupScheduleRecord WorkOf(BackupScheduleRecord schedule) =>
+        schedule with { Name = null, MinuteOfDay = 0, SinceMs = 0, Trial = null };
+
+    private static string KeyOf(VolumeRecord volume, ClusterState state)
+    {
+        string[] named =
+        [
+            .. from schedule in state.Schedules
+               where schedule.Is(volume.BackupSchedule!.Name ?? "", isOfBackups: true)
+               from id in schedule.Volumes
+               where state.VolumeWithId(id) is not null
+               select id,
+        ];
+        if (named.Length is > 1 and <= SnapshotRequest.MaxVolumes &&
+            named.Contains(volume.Id, StringComparer.Ordinal))
+        {
+            return "named";
+        }
+
+        return state.ServiceOf(volume.Name) is { } service ? $"service {service.Name}" : volume.Id;
+    }
+}
