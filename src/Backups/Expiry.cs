@@ -1,46 +1,46 @@
 namespace Ublk.Backups;
 
 /// <summary>
-/// Decides which backups a prune keeps. The backups of a group stay or go together. No I/O.
+/// Decides which backups a prune keeps. Retention keeps all of a group or none. No I/O.
 /// </summary>
 /// <param name="all">The names of all backups.</param>
-/// <param name="heads">The first lines of those that the request may delete, if they can be read.</param>
+/// <param name="heads">The first lines of those that retention judges.</param>
 /// <param name="spared">The protected backups.</param>
 internal sealed class Expiry(
     PruneRequest request, IReadOnlyList<string> all, IReadOnlyDictionary<string, Manifest> heads,
     IReadOnlySet<string> spared, DateTimeOffset now)
 {
-    private readonly HashSet<string> _all = new(all, StringComparer.Ordinal);
     private readonly ILookup<string, BackupOwner> _owners =
         request.Owners.ToLookup(owner => owner.Schedule, StringComparer.Ordinal);
 
     /// <param name="damaged">The backups that are known not to be whole.</param>
     public HashSet<string> Kept(HashSet<string> damaged)
     {
-        HashSet<string> kept = new(all.Except(request.Delete.SelectMany(GroupOf)), StringComparer.Ordinal);
+        HashSet<string> kept = new(all, StringComparer.Ordinal);
+        kept.ExceptWith(request.Delete);
         if (request.Keep is null)
         {
             return kept;
         }
 
-        // A schedule knows its backups by the volume's ID, so also those from before a rename.
+        // Each member of a group counts in its own volume's series, so a volume that has left the group keeps
+        // its last backups. A schedule knows its backups by the volume's ID, so also those before a rename.
         Candidate[] judged =
         [
-            .. from name in all
-               where kept.Contains(name) && IsJudged(name) && !GroupOf(name).Any(spared.Contains)
-               let isWhole = GroupOf(name).All(member => _all.Contains(member) && !damaged.Contains(member))
+            .. from name in kept.Where(IsJudged).SelectMany(GroupOf).Distinct(StringComparer.Ordinal)
+               where kept.Contains(name) && !GroupOf(name).Any(spared.Contains)
+               let isWhole = GroupOf(name).All(member => kept.Contains(member) && !damaged.Contains(member))
                select new Candidate(name, heads[name].Mark.Volume, isWhole)
                {
-                   CountedAs = request.Owners.Count > 0 ? heads[name].Source.Owner!.Schedule : null,
+                   CountedAs = request.Owners.Count > 0 ? heads[name].Source.Owner?.Schedule : null,
                },
         ];
         IEnumerable<string> retained = request.Keep.Kept(judged, now).SelectMany(GroupOf);
-        kept.ExceptWith(judged.SelectMany(one => GroupOf(one.Name)).Except(retained, StringComparer.Ordinal));
+        kept.ExceptWith(judged.Select(one => one.Name).Except(retained, StringComparer.Ordinal));
         return kept;
     }
 
-    private IEnumerable<string> GroupOf(string name) =>
-        (heads.GetValueOrDefault(name)?.Source.Members ?? []).Append(name);
+    private IEnumerable<string> GroupOf(string name) => heads[name].Source.Members.Append(name);
 
     private bool IsJudged(string name)
     {

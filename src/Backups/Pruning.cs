@@ -86,7 +86,7 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         return report;
     }
 
-    // The first lines of the backups that the request may delete. A manifest that is to go may be damaged.
+    // The first lines of the backups that retention judges.
     private async Task<Dictionary<string, Manifest>> HeadsAsync(
         PruneRequest request, IReadOnlyList<string> all, CancellationToken ended)
     {
@@ -106,18 +106,13 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
 
         Dictionary<string, Manifest> heads = new(StringComparer.Ordinal);
         await foreach ((string name, Manifest? head) in ReadAhead.SelectAsync(
-            request.Keep is null ? request.Delete : all, repository.Store.InFlight,
+            request.Keep is null ? [] : all.Except(request.Delete, StringComparer.Ordinal),
+            repository.Store.InFlight,
             async (name, token) => (name, await repository.ReadHeadAsync(name, token)), ended))
         {
-            if (head?.Id == name)
-            {
-                heads[name] = head;
-            }
-            else if (!request.Delete.Contains(name, StringComparer.Ordinal))
-            {
-                heads[name] = (await repository.TryReadAsync(name, ended)).Manifest ??
+            heads[name] = head?.Id == name ? head
+                : (await repository.TryReadAsync(name, ended)).Manifest ??
                     throw await RefusalAsync(name, all, ended);
-            }
         }
 
         return heads;
@@ -167,7 +162,7 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
             {
                 _ = await needs.JudgeAsync(manifest, ended);
             }
-            else if (request.Keep is not null && !request.Delete.Contains(name, StringComparer.Ordinal))
+            else if (!request.Delete.Contains(name, StringComparer.Ordinal))
             {
                 // Its first lines, by which it has expired, may be wrong.
                 throw await RefusalAsync(name, all, ended);

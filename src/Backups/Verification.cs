@@ -44,6 +44,9 @@ internal sealed record BackupState
     /// <summary>The volumes that were backed up at the same moment, with this one; null for none.</summary>
     public IReadOnlyList<string>? Group { get; init; }
 
+    /// <summary>Whether the backups of all those volumes exist; null without a group.</summary>
+    public bool? IsGroupComplete { get; init; }
+
     public static BackupState Of(string name, Manifest? manifest, string? problem) => new()
     {
         Backup = name, Volume = BackupNames.VolumeOf(name), Problem = problem,

@@ -18,8 +18,11 @@ internal sealed class SectionPlan
     // A merge leaves this much room, so that not every run stores the last merge's result again.
     private const int MergedBlobs = 32;
 
-    // The share of the changed bytes that may be stored on top of them, to give up mostly unused packs.
+    // The share of the changed bytes that may be stored on top of them, to give up packs with much old data.
     private const double CleaningShare = 0.75;
+
+    // Those are the packs of which less than this share is in use.
+    private const double CleanedBelow = 0.7;
 
     private readonly long _sizeBytes;
     private readonly Func<ChunkName, bool> _isStored;
@@ -136,7 +139,7 @@ internal sealed class SectionPlan
             from use in segment.Packs
             group (segment.Number, use.LiveBytes) by use.Pack into pack
             let share = (double)pack.Sum(use => use.LiveBytes) / parent.PackBytes[pack.Key]
-            where share < 0.5
+            where share < CleanedBelow
             orderby share
             from use in pack
             select (use.Number, Pack: pack.Key, use.LiveBytes);

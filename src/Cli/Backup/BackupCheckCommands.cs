@@ -99,7 +99,17 @@ internal sealed class BackupCheckCommands
         IReadOnlyList<BackupState> states, string? volume = null)
     {
         HashSet<string> spared = await repository.ProtectedAsync(session.Ended);
-        states = [.. states.Select(one => one with { IsProtected = spared.Contains(one.Backup) })];
+        HashSet<string> all =
+            states.Any(one => one.Group is not null) ? [.. await repository.BackupsAsync(session.Ended)] : [];
+        states =
+        [
+            .. states.Select(one => one with
+            {
+                IsProtected = spared.Contains(one.Backup),
+                IsGroupComplete =
+                    one.Group?.All(member => all.Contains(BackupNames.Of(member, one.TakenAt!.Value))),
+            }),
+        ];
         return session.Output.Answer(
             new BackupsReport(repository.Address, depth, states, repository.Flaws),
             BackupJson.Default.BackupsReport,
@@ -124,10 +134,15 @@ internal sealed class BackupCheckCommands
                     }),
                     "CLAIM", [.. states.Select(one => one.Claim)]);
                 TellOrigins(states, output);
-                foreach (string group in states.Where(one => one.Group is not null)
+                foreach (string group in states.Where(one => one.IsGroupComplete == true)
                     .Select(one => Phrase.And(one.Group!)).Distinct(StringComparer.Ordinal))
                 {
                     output.Say($"The backups of {group} that have the same time are of one moment.");
+                }
+
+                foreach (BackupState alone in states.Where(one => one.IsGroupComplete == false))
+                {
+                    output.Say($"{alone.Backup}: its group, of {Phrase.And(alone.Group!)}, is not complete");
                 }
 
                 foreach (BackupState damaged in states.Where(one => !one.IsWhole))
@@ -248,6 +263,9 @@ internal sealed class BackupCheckCommands
                     ? await verification.ListAsync(names, session.Ended)
                     : await verification.ReadAsync(names, session.Ended);
             });
+        await session.RecordLossesAsync(
+            repository, [.. states.Where(one => !isTrial && !one.IsWhole).Select(one => one.Backup)],
+            "is damaged");
         string verified = isQuick ? Listed : Read;
         _ = await AnswerAsync(session, repository, isTrial ? Restored : verified, states);
         return states;

@@ -37,8 +37,7 @@ internal sealed class BackupPruneCommand(CompletionNames names)
 
     private readonly Option<string[]> _delete = new("--delete")
     {
-        Description = "Delete this backup, VOLUME/TIME, and the others of its group, even if it is " +
-            "damaged or protected; may be repeated",
+        Description = "Delete this backup, VOLUME/TIME, even if it is damaged or protected; may be repeated",
         HelpName = "BACKUP",
     };
 
@@ -145,6 +144,11 @@ internal sealed class BackupPruneCommand(CompletionNames names)
         }
 
         PruneReport report = await PruneAsync(request, isDryRun);
+        if (!isDryRun && request.Owners is [])
+        {
+            await session.RecordLossesAsync(repository, report.Deleted, "was deleted");
+        }
+
         return session.Output.Answer(
             !isDryRun && report.Deleted.Count + report.DeletedChunks > 0, report,
             BackupJson.Default.PruneReport, Show);

@@ -43,7 +43,7 @@ internal sealed class BackupRunCommand(CompletionNames names)
 
     private readonly Option<bool> _rewrite = new("--rewrite")
     {
-        Description = "Read all data and store all of it again, which repairs damaged chunks and packs",
+        Description = "Read all data and store all of it again, in case some is damaged",
     };
 
     private readonly Option<bool> _protect = new("--protect")

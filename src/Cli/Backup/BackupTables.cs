@@ -7,9 +7,9 @@ namespace Ublk.Cli.Backup;
 /// <summary>Prints the results of backups, for each volume and schedule.</summary>
 internal static class BackupTables
 {
-    /// <summary>The newest good backup in any repository; null if the cluster knows of none.</summary>
-    public static BackupOutcome? NewestOf(VolumeView volume) =>
-        ResultsOf(volume).Select(one => one.Results.LastBackup).MaxBy(good => good?.At);
+    /// <summary>The last good backup in each repository that the cluster knows of.</summary>
+    public static IEnumerable<BackupOutcome> GoodOnesOf(VolumeView volume) =>
+        ResultsOf(volume).Select(one => one.Results.LastBackup).OfType<BackupOutcome>();
 
     /// <summary>The rows of 'volume show' and 'backup schedule show'.</summary>
     public static void Rows(VolumeView volume, Output output)
@@ -108,11 +108,10 @@ internal static class BackupTables
         foreach (NamedSchedule schedule in schedules)
         {
             // An older daemon tells only the volume's last results.
-            ScheduledBackupsView last = LastIn(volume, schedule.Backups!.Repository);
             ScheduledBackupsView own =
-                volume.ScheduledBackups?.FirstOrDefault(one => one.Schedule == schedule.Name)
-                ?? last with { Schedule = schedule.Name };
-            yield return (own with { LastFailure = own.LastFailure ?? last.LastFailure }, schedule.Backups);
+                volume.ScheduledBackups?.FirstOrDefault(one => one.Schedule == schedule.Name) ??
+                LastIn(volume, schedule.Backups!.Repository) with { Schedule = schedule.Name };
+            yield return (own, schedule.Backups);
         }
 
         BackupOutcome?[] results = [volume.LastBackup, volume.LastBackupFailure, volume.LastTrialRestore];

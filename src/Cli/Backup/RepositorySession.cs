@@ -150,6 +150,42 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
         });
 
     /// <summary>
+    /// Tells the cluster, if one answers, which of the backups that it shows as the last good ones are lost.
+    /// </summary>
+    /// <param name="how">Follows a backup's name.</param>
+    public async Task RecordLossesAsync(
+        BackupRepository repository, IReadOnlyList<string> backups, string how)
+    {
+        if (backups is [])
+        {
+            return;
+        }
+
+        using var limit = new CancellationTokenSource(s_recordLimit, Context.Time);
+        try
+        {
+            using AdminClient cluster = AdminVerb.ClientOf(Parse, Context.Time);
+            foreach (VolumeView volume in await cluster.CallAsync(VolumeApi.Volumes, limit.Token))
+            {
+                if (BackupTables.GoodOnesOf(volume).FirstOrDefault(
+                    good => good.Repository == repository.Address &&
+                    backups.Contains(good.Backup, StringComparer.Ordinal)) is { Backup: var lost })
+                {
+                    _ = await RecordAsync(cluster, volume.Name, new BackupOutcome
+                    {
+                        Repository = repository.Address, Backup = lost, Problem = $"backup {lost} {how}",
+                    });
+                }
+            }
+        }
+        catch (Exception failure)
+            when (failure is CommandException or IOException or OperationCanceledException)
+        {
+            // These commands need no cluster.
+        }
+    }
+
+    /// <summary>
     /// Tells the cluster how it went, for 'qublk status'; returns why that has failed, or null.
     /// </summary>
     public async Task<string?> RecordAsync(AdminClient cluster, string volume, BackupOutcome outcome)

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Diagnostics;
+using System.Runtime.InteropServices;
 using Ublk.Backups;
 using Ublk.Cli.Backup;
 using Ublk.Cli.Help;
@@ -126,6 +127,7 @@ internal static class MountCommands
         };
         using var stop = new CancellationTokenSource();
         var listening = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        using var hangUp = new SignalInbox(PosixSignal.SIGHUP);
         var mount = new ImageMount(time);
         Task export = FrozenExport.ServeAsync(
             image, changes: null, new NbdOffer { Address = new(mount.Socket, "", 0) },
@@ -145,7 +147,7 @@ internal static class MountCommands
                 output.Text(Ready);
             }
 
-            _ = await Task.WhenAny(mount.EndedAsync(ended), export);
+            _ = await Task.WhenAny(mount.EndedAsync(ended), export, hangUp.NextAsync());
             return (int)ExitCode.Success;
         }
         catch (CommandException refusal)
@@ -184,8 +186,10 @@ internal static class MountCommands
     {
         ProcessStartInfo start = OwnProgram.StartOf(parse.Tokens.Select(token => token.Value));
         start.Environment[ServerVariable] = Ready;
+
+        // The key may come from there.
+        start.RedirectStandardInput = false;
         using Process server = Process.Start(start)!;
-        server.StandardInput.Close();
         Task<string> errors = server.StandardError.ReadToEndAsync();
         while (await server.StandardOutput.ReadLineAsync() is { } line)
         {

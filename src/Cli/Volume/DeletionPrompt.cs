@@ -29,7 +29,7 @@ internal static class DeletionPrompt
             : $"up to {size}; no complete replica answers";
         string snapshots = volume.Snapshots is { } kept
             ? $"{kept.Count}; the newest is of {When(kept.NewestAt)}" : "none";
-        string backup = BackupTables.NewestOf(volume) is { } good
+        string backup = BackupTables.GoodOnesOf(volume).MaxBy(one => one.At) is { } good
             ? $"{When(good.At)} in {good.Repository}" : "none that the cluster knows of";
         if (volume.LastBackupFailure is { } failure)
         {

@@ -66,13 +66,28 @@ internal sealed class VolumeLabelCommands(CompletionNames names)
                 Labels = Read(session.Value(labels)), Expected = Read(session.Value(expected) ?? []),
             };
             return VolumeCommands.ChangeAsync(
-                session, session.Value(name),
-                () => session.Cluster.CallAsync(
-                    VolumeApi.LabelVolume.For(session.Value(name)), change, session.Ended),
+                session, session.Value(name), () => LabelAsync(session, session.Value(name), change),
                 Describe,
                 view => $"{view.Name} has " +
                     (view.Labels is null ? "no labels" : $"the labels {Describe(view)}"));
         });
+    }
+
+    /// <summary>Changes the labels, and warns of each backup schedule that then leaves the volume.</summary>
+    private static async Task<VolumeView> LabelAsync(AdminSession session, string volume, LabelChange change)
+    {
+        VolumeView? before = await Idempotency.FindAsync(
+            () => session.Cluster.CallAsync(VolumeApi.Volume.For(volume), session.Ended));
+        VolumeView after =
+            await session.Cluster.CallAsync(VolumeApi.LabelVolume.For(volume), change, session.Ended);
+        foreach (ScheduledBackupsView ended in (before?.ScheduledBackups ?? []).ExceptBy(
+            after.ScheduledBackups?.Select(one => one.Schedule) ?? [], one => one.Schedule))
+        {
+            session.Output.Remark(
+                $"qublk: schedule {ended.Schedule} no longer backs up {volume} to {ended.Repository}");
+        }
+
+        return after;
     }
 
     private static IEnumerable<string> TermsOf(IEnumerable<string> arguments) =>

@@ -140,7 +140,7 @@ internal sealed record ScheduledBackupsView(string Repository, bool IsOverdue)
     /// <summary>The last good backup; null if none is known.</summary>
     public BackupOutcome? LastBackup { get; init; }
 
-    /// <summary>The schedule's last run, if that has failed.</summary>
+    /// <summary>The last failure there; null if there is none, or a good backup has followed.</summary>
     public BackupOutcome? LastFailure { get; init; }
 
     /// <summary>The last trial restore, good or not; null for none.</summary>

@@ -135,6 +135,11 @@ internal sealed record BackupHistory
     /// <summary>The schedule's runs that have failed in a row.</summary>
     public int FailedRuns { get; init; }
 
+    /// <summary>A good result; null if a later failure says that its backup is damaged or deleted.</summary>
+    public BackupResultRecord? UnlessLost(BackupResultRecord? good) =>
+        good?.Id is { } backup && (backup, good.Repository) == (LastFailure?.Id, LastFailure?.Repository)
+            ? null : good;
+
     /// <summary>The history after a result.</summary>
     /// <param name="schedule">Its schedule; null for none.</param>
     public BackupHistory After(BackupWork work, BackupResultRecord result, BackupScheduleRecord? schedule) =>

@@ -80,9 +80,14 @@ internal static class ScheduleRules
         result is null || WrongClock.IsAhead(result.AtMs, nowMs) ? null : result;
 
     /// <summary>The newest backup that is known to be in the repository of a volume's schedule.</summary>
-    public static BackupResultRecord? LastGoodOf(VolumeRecord volume) =>
-        InItsRepository(volume, volume.Backups?.LastGood) ??
-        (volume.Backups?.LastRun is { Problem: null } run ? InItsRepository(volume, run) : null);
+    public static BackupResultRecord? LastGoodOf(VolumeRecord volume) => volume.Backups?.UnlessLost(
+        InItsRepository(volume, volume.Backups.LastGood) ??
+        (volume.Backups.LastRun is { Problem: null } run ? InItsRepository(volume, run) : null));
+
+    /// <summary>The last failure in the repository of a volume's schedule, until a backup succeeds.</summary>
+    public static BackupResultRecord? LastFailureOf(VolumeRecord volume) =>
+        InItsRepository(volume, volume.Backups?.LastFailure) ??
+        (volume.Backups?.LastRun is { Problem: not null } run ? run : null);
 
     /// <summary>The last trial restore from the repository of a volume's schedule.</summary>
     public static BackupResultRecord? LastTrialOf(VolumeRecord volume) =>

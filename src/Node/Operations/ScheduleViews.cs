@@ -25,7 +25,7 @@ internal static class ScheduleViews
             BackupSchedule = volume.BackupSchedule is { } backups ? SettingsOf(backups, state) : null,
             ScheduledBackups = volume.ByBackupSchedule(state) is [_, ..] each
                 ? [.. each.Select(one => BackupResultsOf(one, now))] : null,
-            LastBackup = OutcomeOf(volume.Backups?.LastGood, isTrial: false),
+            LastBackup = OutcomeOf(volume.Backups?.UnlessLost(volume.Backups.LastGood), isTrial: false),
             LastBackupFailure = OutcomeOf(volume.Backups?.LastFailure, isTrial: false),
             LastTrialRestore = OutcomeOf(volume.Backups?.LastTrial, isTrial: true),
         };
@@ -74,8 +74,7 @@ internal static class ScheduleViews
         {
             Schedule = volume.BackupSchedule.Name,
             LastBackup = OutcomeOf(ScheduleRules.LastGoodOf(volume), isTrial: false),
-            LastFailure = volume.Backups?.LastRun is { Problem: not null } run
-                ? OutcomeOf(run, isTrial: false) : null,
+            LastFailure = OutcomeOf(ScheduleRules.LastFailureOf(volume), isTrial: false),
             LastTrialRestore = OutcomeOf(ScheduleRules.LastTrialOf(volume), isTrial: true),
         };
 

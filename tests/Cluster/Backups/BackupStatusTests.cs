@@ -32,6 +32,16 @@ public sealed class BackupStatusTests
             Assert.Contains(
                 $"qublk backup schedule set {near} copy --at 02:00 --every year --trial-restore",
                 (await node.TypeAsync($"volume create copy --from-backup {near}:db")).Done().Error);
+            string backup = Path.GetFileName(Assert.Single(Directory.GetFiles($"{near}/backups/db")));
+            await node.DoAsync("backup", "prune", near, "--delete", $"db/{backup}", "--yes");
+            Assert.Matches(
+                $@"(?s)\ndb +never +20.*backup db/{backup} was deleted", await TypeAsync("status"));
+
+            await TypeAsync("volume label copy tier=gold");
+            await TypeAsync($"backup schedule set {far} --name gold --selector tier=gold");
+            Assert.Contains(
+                "schedule gold no longer backs up",
+                (await node.TypeAsync("volume label copy tier=tin")).Done().Error);
             Assert.Contains(
                 $"this ends the backups to {near}", await TypeAsync($"backup schedule set {far} db"));
             Assert.Matches($@"\ndb +never +- +02:00 .* {far} *\n", await TypeAsync("status"));

@@ -67,11 +67,17 @@ public sealed class RecoveryTests
             await StepsAsync(alpha, $"{recover} wal --suffix copy"));
         await alpha.DoAsync("backup", "run", repository, "data");
         (await alpha.TypeAsync($"{recover} --plan")).Refused(2, "but its group needs");
+        string grouped = Path.GetFileName(Assert.Single(Directory.GetFiles($"{repository}/backups/wal")));
+        await alpha.DoAsync("backup", "run", repository, "wal");
+        Assert.Contains(
+            $"first restore wal/{grouped}",
+            (await alpha.TypeAsync($"{recover} --plan --suffix torn")).Done().Output);
 
         await alpha.DoAsync("service", "delete", "web", "--yes");
         await alpha.DoAsync("volume", "delete", "data", "--yes", "--wait");
         await alpha.DoAsync("volume", "delete", "wal", "--yes", "--wait");
-        Assert.EndsWith("service web held", await StepsAsync(alpha, $"{recover} wal"));
+        (await alpha.TypeAsync($"{recover} --plan --take-over")).Refused(1, "are not of one moment");
+        Assert.EndsWith("service web held", await StepsAsync(alpha, $"{recover} wal/{grouped}"));
         Assert.Empty(await cluster.HoldersAsync());
         Assert.EndsWith("service web done", await StepsAsync(alpha, $"{recover} --take-over"));
         await alpha.UntilPrintedAsync("service list", "running");

@@ -31,8 +31,10 @@ attach() {
         kill -0 $!
         sleep 0.05
     done
-    [[ $mode == check ]] || mkfs.ext4 -q "$1.fuse/nbd"
-    mount -o loop "$1.fuse/nbd" "$1"
+    loop=$(losetup --find --show --sector-size 4096 "$1.fuse/nbd")
+    [[ $mode == check ]] || mkfs.ext4 -q "$loop"
+    mount "$loop" "$1"
+    losetup --detach "$loop" # It ends with the mount.
     chown postgres "$1"
 }
 

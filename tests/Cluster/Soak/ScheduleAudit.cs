@@ -104,6 +104,32 @@ internal sealed class ScheduleAudit(AgingCluster sites)
         return names.Length;
     }
 
+    /// <summary>
+    /// Gets last night's group back as new volumes, and a file out of its database's backup.
+    /// </summary>
+    public async Task RecoverAsync()
+    {
+        TestNode node = sites.Oldest;
+        Dictionary<string, DateTimeOffset> made = BackupsOf(Checked);
+        (string ofDatabase, DateTimeOffset time) =
+            BackupsOf(Database).Where(one => made.ContainsValue(one.Value)).MaxBy(one => one.Value);
+        string backup = made.Single(one => one.Value == time).Key, mount = Cluster.PathOf("mounted");
+        await sites.InsistAsync(
+            node, "backup", "recover", Cluster.Repository, backup, "--suffix=copy", "--replicas=1", "--yes");
+        Cluster.Accuse(
+            $"The copy of {backup}", _backups[backup].Check(await node.BytesAsync($"{Checked}-copy")));
+        foreach (string volume in (string[])[Checked, Database])
+        {
+            await sites.InsistAsync(node, "volume", "delete", $"{volume}-copy", "--yes", "--if-exists");
+        }
+
+        _ = (await Cluster.RunAsync(node, "backup", "mount", Cluster.Repository, ofDatabase, mount)).Done();
+        bool hasFile = File.Exists($"{mount}/postgres/PG_VERSION");
+        _ = (await Qublk.ToolAsync("umount", mount)).Done();
+        Cluster.Accuse($"Backup {ofDatabase}", hasFile ? null : "its mount lacks PostgreSQL's files");
+        Cluster.ThrowIfAccused();
+    }
+
     private async Task<string?> ProblemOfAsync(string backup, string file)
     {
         if (backup.StartsWith($"{Database}/", StringComparison.Ordinal))

@@ -182,6 +182,8 @@ internal sealed class SoakRun(AgingCluster sites, SoakPlan plan, Measurements me
             $"None of {sites.Load.Model.Writes} checked writes, and none of {sites.Guest.Commits} commits " +
             "of each database, is lost.", true));
         _conditions.Add(new($"All {backups} kept backups restore.", true));
+        await schedules.RecoverAsync();
+        _conditions.Add(new("The newest group is recovered, and its database's backup is mounted.", true));
         _conditions.Add(new("No daemon has exited unasked, or missed its watchdog.", true));
         foreach (JudgedCluster site in Changed.Select(sites.SiteOf))
         {

@@ -27,8 +27,15 @@ public sealed class GroupBackupTests
         File.Delete($"{repository.Root}/backups/{cutOff[1]}");
         Assert.Equal(
             oldest, (await repository.PruneAsync(new("db", new Retention(Last: 1), [], false))).Deleted);
-        Assert.Equal(whole, (await repository.PruneAsync(new(null, null, [whole[1]], false))).Deleted);
-        (await repository.AskAsync("list")).Is(0, saved[0], "db and log that have the same time");
+        (await repository.AskAsync("list")).Is(
+            0, saved[0], "db and log that have the same time",
+            $"{cutOff[0]}: its group, of db and log, is not");
+
+        // The group holds the last backup of a volume that has left it.
+        await repository.RunAsync(_db, owner: s_ofDb);
+        var scheduled = new PruneRequest("db", new Retention(Last: 1), [], false) { Owners = [s_ofDb] };
+        Assert.Equal([cutOff[0]], (await repository.PruneAsync(scheduled)).Deleted);
+        Assert.Equal([whole[1]], (await repository.PruneAsync(new(null, null, [whole[1]], false))).Deleted);
     }
 
     [Fact]

@@ -125,6 +125,21 @@ public sealed class PackTests
     }
 
     [Fact]
+    public async Task ARunThatMeetsDamagedIndexesKeepsNoneOfThem()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync(format: 2);
+        ChangingVolume volume = Filled(3);
+        await repository.RunAsync(new SpreadVolume(volume));
+
+        // The indexes of both segments are in the second largest pack.
+        await File.WriteAllTextAsync(
+            repository.Packs.OrderByDescending(pack => new FileInfo(pack).Length).ElementAt(1), "rot");
+        RunReport next = await repository.RunAsync(new SpreadVolume(volume.Write(0, Page, seed: 2)));
+        Assert.Equal(3 * Mebibyte, next.ReadBytes);
+        (await repository.AskAsync("verify", "db")).Is(0);
+    }
+
+    [Fact]
     public async Task AnUpgradedRepositoryHasBothFormats()
     {
         using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true, format: 1);

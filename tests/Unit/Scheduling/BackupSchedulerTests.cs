@@ -118,7 +118,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
 
         _clock.Now += s_day;
         _failingVolume = "log";
-        Assert.Equal(["run db,log", "run db", "run log", "run v", "prune v"], await PassAsync());
+        Assert.Equal(["run db,log", "run db", "run log", "prune db", "run v", "prune v"], await PassAsync());
         BackupHistory history = _world.State.Volume("db")!.NamedBackups!["app"];
         Assert.StartsWith("db and log were not backed up at one moment", history.LastRun!.Problem);
         Assert.Equal(NowMs, history.LastGood!.AtMs);

@@ -30,7 +30,8 @@ internal sealed class PolicySteps(
             [.. volumes.Select(one => one.Name), .. backups.Select(one => one.Source.Volume)];
         steps.AddRange(newestFirst.Select(backup => BackedUpPolicies.Of(backup).Service)
             .OfType<ServiceRequest>().DistinctBy(service => service.Name, StringComparer.Ordinal)
-            .Where(service => service.Volumes.All(part => present.Contains(part.Volume))).Select(StepOf));
+            .Where(service => service.Volumes.All(part => present.Contains(part.Volume)))
+            .Select(service => StepOf(service, backups)));
         return steps;
     }
 
@@ -41,14 +42,21 @@ internal sealed class PolicySteps(
         return new(kind, name, description, isDone ? RecoveryStep.Done : state) { RunAsync = run };
     }
 
-    private RecoveryStep StepOf(ServiceRequest service)
+    private RecoveryStep StepOf(ServiceRequest service, IReadOnlyList<Manifest> backups)
     {
         string?[] parts =
             [.. service.Volumes.Select(one => $"{one}"), .. service.Units, service.Address, service.Check];
-        return Step(
+        RecoveryStep step = Step(
             "service", service.Name, string.Join(", ", parts.OfType<string>()),
             isDone: volumes.Any(one => one.Service == service.Name),
             () => session.Cluster.CallAsync(ServiceApi.CreateService, service, session.Ended));
+        bool isTorn = backups.Where(one => service.Volumes.Any(part => part.Volume == one.Source.Volume))
+            .DistinctBy(one => one.Source.TakenAt).Count() > 1;
+        return step.State != RecoveryStep.Planned || !isTorn ? step : step with
+        {
+            State = RecoveryStep.Failed,
+            Problem = "its volumes are not of one moment; check them, and see 'qublk service create --help'",
+        };
     }
 
     private RecoveryStep StepOf(

@@ -130,7 +130,7 @@ internal sealed class RecoverCommand
         }
 
         return plan.Lost.Count == 0 ? code
-            : session.Output.Fail(ExitCode.BadImage, $"no backup of {Phrase.And(plan.Lost)} is whole");
+            : session.Output.Fail(ExitCode.BadImage, $"no backup of {Phrase.And(plan.Lost)} can be chosen");
     }
 
     private async Task<RecoveryPlan> PlanAsync(
@@ -140,11 +140,6 @@ internal sealed class RecoverCommand
         IReadOnlyList<VolumeView> volumes = await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended);
         IReadOnlyList<string> all = await repository.BackupsAsync(session.Ended);
         string[] except = [.. (session.Value(_except) ?? []).SelectMany(word => word.Split(','))];
-        if (Array.Find(except, name => !all.Any(one => BackupNames.VolumeOf(one) == name)) is { } unknown)
-        {
-            throw BackupNames.Missing(unknown, repository.Address);
-        }
-
         string origin = SourceOptions.Backup(session, repository.Address, backup: "").Name;
         ChunkIndex stock = await repository.StockAsync(session.Ended);
         stock.TrustsArchive = true;

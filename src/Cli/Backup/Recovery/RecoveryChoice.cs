@@ -38,6 +38,10 @@ internal sealed class RecoveryChoice(
             string name = Begun.GetValueOrDefault(word) ?? await repository.FindAsync(word, time, ended);
             (Manifest[] group, string? problem) = await ReadGroupAsync(name);
             Add(problem is null ? group : throw repository.NotWhole(name, problem));
+            foreach (Manifest member in group)
+            {
+                await NoteNewerAsync(member);
+            }
         }
     }
 
@@ -69,12 +73,18 @@ internal sealed class RecoveryChoice(
             else if (selector is null || chosen is not null || LabelSelector.Matches(selector, own.Labels))
             {
                 Add(group);
-                await NoteDoubtsAsync(volume, own);
+                await NoteNewerAsync(own);
+                await NoteNamesakeAsync(own);
             }
             else
             {
                 _notes.RemoveRange(noted, _notes.Count - noted);
             }
+        }
+
+        foreach (Manifest alone in Chosen.Where(one => one.Source.Group is []))
+        {
+            await NoteFormerGroupAsync(alone);
         }
     }
 
@@ -110,7 +120,8 @@ internal sealed class RecoveryChoice(
                 ? "it is missing" : (await needs.JudgeAsync(manifest, ended)).Problem;
             if (problem is not null)
             {
-                return ([], member == name ? problem : $"{member} of its group is not whole, as {problem}");
+                return ([], member == name ? problem : $"{member} of its group is not whole, as {problem}; " +
+                    $"to do without it, add --except {BackupNames.VolumeOf(member)}");
             }
 
             group.Add(manifest! with { Chunks = [] });
@@ -138,20 +149,39 @@ internal sealed class RecoveryChoice(
         }
     }
 
-    private async Task NoteDoubtsAsync(IGrouping<string, string> volume, Manifest chosen)
+    private async Task NoteNewerAsync(Manifest chosen)
     {
-        if (Begun.ContainsKey(volume.Key) && volume.Last() != chosen.Id &&
-            (await repository.ReadHeadAsync(volume.Last(), ended))?.Mark.Volume == chosen.Mark.Volume)
+        string newest = _byVolume[chosen.Source.Volume].Last();
+        if (Begun.ContainsKey(chosen.Source.Volume) && newest != chosen.Id &&
+            (await repository.ReadHeadAsync(newest, ended))?.Mark.Volume == chosen.Mark.Volume)
         {
-            _notes.Add($"An earlier run has chosen {chosen.Id}, but there is {volume.Last()} now. To get " +
-                "that, delete the restored volumes of its group, and repeat this command.");
+            _notes.Add($"An earlier run has chosen {chosen.Id}, but there is {newest} now. To get that, " +
+                "delete the restored volumes of its group, and repeat this command.");
         }
+    }
 
-        if (await repository.ReadHeadAsync(volume.First(), ended) is { } oldest &&
+    private async Task NoteNamesakeAsync(Manifest chosen)
+    {
+        string volume = chosen.Source.Volume;
+        if (await repository.ReadHeadAsync(_byVolume[volume].First(), ended) is { } oldest &&
             oldest.Mark.Volume != chosen.Mark.Volume)
         {
-            _notes.Add($"Several volumes have had the name {volume.Key}. Check that {chosen.Id} is of the " +
-                $"right one: qublk backup list {repository.Word} {volume.Key}");
+            _notes.Add($"Several volumes have had the name {volume}. Check that {chosen.Id} is of the " +
+                $"right one: qublk backup list {repository.Word} {volume}");
+        }
+    }
+
+    private async Task NoteFormerGroupAsync(Manifest alone)
+    {
+        Manifest? grouped = await ReadAhead.SelectAsync(
+            _byVolume[alone.Source.Volume].Reverse(), BackupRepository.InFlight,
+            repository.ReadHeadAsync, ended)
+            .FirstOrDefaultAsync(head => head?.Source.Group.Count(_chosen.ContainsKey) > 1, ended);
+        if (grouped is not null)
+        {
+            _notes.Add(
+                $"Backup {alone.Id} was made alone, so {Phrase.And(grouped.Source.Group)} will not be " +
+                $"of one moment. If they must be, first restore {grouped.Id} by its name.");
         }
     }
 }

@@ -21,7 +21,7 @@ internal sealed record RecoveryStep(string Kind, string Name, string Description
 }
 
 /// <summary>The plan of 'backup recover', and later its result.</summary>
-/// <param name="Lost">The volumes of which no backup is whole.</param>
+/// <param name="Lost">The volumes of which no backup is whole and in a complete group.</param>
 internal sealed record RecoveryPlan(
     string Repository, IReadOnlyList<RecoveryStep> Steps, IReadOnlyList<string> Notes,
     IReadOnlyList<string> Lost)
@@ -38,8 +38,8 @@ internal sealed record RecoveryPlan(
 
         if (plan.Lost.Count > 0)
         {
-            output.Say($"No backup of {Phrase.And(plan.Lost)} is whole. To rescue what is left, see " +
-                "--skip-damaged in 'qublk backup restore --help'.");
+            output.Say($"All backups of {Phrase.And(plan.Lost)} are passed over. To rescue a damaged one, " +
+                "see --skip-damaged in 'qublk backup restore --help'.");
         }
 
         if (plan.Steps.Any(step => step.State == RecoveryStep.Held))

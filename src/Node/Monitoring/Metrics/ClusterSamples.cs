@@ -44,8 +44,8 @@ internal static class ClusterSamples
         if (facts.Record is { BackupSchedule: not null } or { Backups.LastGood: not null } ||
             facts.NamedBackups.Count > 0)
         {
-            yield return new(
-                MetricCatalog.BackupSuccess, [volume], (facts.Record.Backups?.LastGood?.AtMs ?? 0) / 1000.0);
+            BackupResultRecord? good = facts.Record.Backups?.UnlessLost(facts.Record.Backups.LastGood);
+            yield return new(MetricCatalog.BackupSuccess, [volume], (good?.AtMs ?? 0) / 1000.0);
         }
 
         foreach (ScheduledBackupsView one in facts.View.ScheduledBackups ?? [])

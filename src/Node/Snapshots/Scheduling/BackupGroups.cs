@@ -12,7 +12,7 @@ internal static class BackupGroups
     /// <summary>Each volume that can be backed up, once for each of its schedules that a node runs.</summary>
     public static IEnumerable<VolumeRecord> OfNode(ClusterState state, uint node) =>
         from volume in state.Volumes
-        where volume is { Standing: VolumeStanding.Ready, Unavailability: null }
+        where ScheduleLoop.IsUsable(volume)
         from scheduled in volume.ByBackupSchedule(state)
         where scheduled.BackupSchedule!.Node == node
         select scheduled;

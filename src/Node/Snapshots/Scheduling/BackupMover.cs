@@ -68,7 +68,7 @@ internal sealed class BackupMover(RunningNode node, TimeProvider time)
         string? last = state.Volumes.SelectMany(volume => volume.ByBackupSchedule(state))
             .Where(one => one.BackupSchedule is { } its &&
                 (its.Name, its.Node) == (schedule.Name, schedule.Node))
-            .Select(one => one.Backups?.LastGood).Where(good => good?.Repository == schedule.Repository)
+            .Select(ScheduleRules.LastGoodOf).Where(good => good?.Repository == schedule.Repository)
             .MaxBy(good => good!.AtMs)?.Id;
         foreach (NodeRecord other in state.Nodes.Where(one => one.TakesData && Stays(one)))
         {

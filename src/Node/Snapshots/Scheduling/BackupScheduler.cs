@@ -188,10 +188,19 @@ internal sealed class BackupScheduler(
             return failure?.Problem;
         }
 
-        // One volume that cannot be cut must not leave the others without any backup.
+        // One volume that cannot be cut must not leave the others without backups, or without pruning.
+        List<VolumeRecord> saved = [];
         foreach (VolumeRecord volume in group)
         {
-            _ = await context.RunAsync(BackupLines.Run([volume], schedule, context.Socket), over);
+            if (await context.RunAsync(BackupLines.Run([volume], schedule, context.Socket), over) is null)
+            {
+                saved.Add(volume);
+            }
+        }
+
+        if (saved.Count > 0 && schedule.Keep is not null)
+        {
+            _ = await PruneAsync([.. saved], over);
         }
 
         return $"{Phrase.And([.. group.Select(volume => volume.Name)])} were not backed up at one moment: " +

@@ -100,7 +100,7 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
             ending);
     }
 
-    private static bool IsUsable(VolumeRecord volume) =>
+    public static bool IsUsable(VolumeRecord volume) =>
         volume is { Standing: VolumeStanding.Ready, Unavailability: null };
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "the schedules could not be run, and are tried again")]
