@@ -9,7 +9,6 @@ using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Csi.Mounting;
-using Ublk.Frontend.Nbd;
 using Ublk.Replication.Snapshots;
 using Ublk.Uring;
 

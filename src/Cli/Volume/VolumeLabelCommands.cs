@@ -81,7 +81,8 @@ internal sealed class VolumeLabelCommands(CompletionNames names)
         VolumeView after =
             await session.Cluster.CallAsync(VolumeApi.LabelVolume.For(volume), change, session.Ended);
         foreach (ScheduledBackupsView ended in (before?.ScheduledBackups ?? []).ExceptBy(
-            after.ScheduledBackups?.Select(one => one.Schedule) ?? [], one => one.Schedule))
+            after.ScheduledBackups?.Select(one => one.Schedule) ?? [], one => one.Schedule,
+            StringComparer.Ordinal))
         {
             session.Output.Remark(
                 $"qublk: schedule {ended.Schedule} no longer backs up {volume} to {ended.Repository}");

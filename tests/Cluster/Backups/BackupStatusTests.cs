@@ -1,4 +1,3 @@
-using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 

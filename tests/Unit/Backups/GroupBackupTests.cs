@@ -9,11 +9,17 @@ namespace Ublk.Tests.Unit.Backups;
 /// <summary>
 /// The backups of a group are tried and pruned as one, and a schedule's prune reads little.
 /// </summary>
-public sealed class GroupBackupTests
+public sealed class GroupBackupTests : IAsyncDisposable
 {
     private static readonly BackupOwner s_ofDb = new("7/app", ["last"]), s_ofLog = new("8/app", ["last"]);
 
     private readonly ChangingVolume _db = new(Mebibyte), _log = new(Mebibyte) { Id = 8, History = 2 };
+
+    public async ValueTask DisposeAsync()
+    {
+        await _db.DisposeAsync();
+        await _log.DisposeAsync();
+    }
 
     [Theory]
     [InlineData(1)]

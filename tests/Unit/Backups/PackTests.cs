@@ -114,7 +114,8 @@ public sealed class PackTests
         string[] old = repository.Packs;
         await repository.RunAsync(volume.Write(Page, Page, seed: 2).Write(Mebibyte, Page, seed: 3));
         await File.WriteAllTextAsync(
-            repository.Packs.Except(old).MaxBy(pack => new FileInfo(pack).Length)!, "rot");
+            repository.Packs.Except(old, StringComparer.Ordinal).MaxBy(pack => new FileInfo(pack).Length)!,
+            "rot");
         (await repository.AskAsync("restore", "db", repository.PathOf("out"), "--skip-damaged"))
             .Is(7, $"lost: {Page} bytes at offset {Page}\nlost: {Page} bytes at offset {Mebibyte}\n");
         (await repository.AskAsync("list")).Is(0, "present", "DAMAGED");
@@ -166,7 +167,8 @@ public sealed class PackTests
         string name = (await repository.RunAsync(volume)).Backup;
         int fetches = 0;
         repository.Wrap = store =>
-            new WatchedStore(store, (_, key) => fetches += key.StartsWith("packs/") ? 1 : 0);
+            new WatchedStore(
+                store, (_, key) => fetches += key.StartsWith("packs/", StringComparison.Ordinal) ? 1 : 0);
         using BackupRepository open = await repository.OpenAsync();
         var reader = new BackupReader(open, await open.ReadAsync(name, default));
         byte[] page = new byte[Page];

@@ -2,7 +2,6 @@ using System.Text.Json;
 using Ublk.Backups;
 using Ublk.Testing;
 using Xunit;
-using static Ublk.Tests.Unit.Backups.ChangingVolume;
 
 namespace Ublk.Tests.Unit.Backups;
 
@@ -23,7 +22,7 @@ public sealed class RepositoryHistoryTests
     public async Task EachListedBackupRestoresExactlyOrIsReportedAsDamaged(int format, int seed)
     {
         using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: seed % 2 == 0, format);
-        var history = new History(repository, new Random(seed));
+        await using var history = new History(repository, new Random(seed));
         await history.RunAsync();
         await history.KillEverywhereAsync(() => Task.CompletedTask, history.RunAsync);
         await history.KillEverywhereAsync(
@@ -50,10 +49,12 @@ public sealed class RepositoryHistoryTests
         }
     }
 
-    private sealed class History(TestRepository repository, Random random)
+    private sealed class History(TestRepository repository, Random random) : IAsyncDisposable
     {
         private readonly ChangingVolume _volume = new(SpreadVolume.InnerBytes - 8704) { RegionBytes = 4096 };
         private readonly Dictionary<string, byte[]> _contents = new(StringComparer.Ordinal);
+
+        public ValueTask DisposeAsync() => _volume.DisposeAsync();
 
         public async Task RunAsync()
         {
@@ -66,7 +67,7 @@ public sealed class RepositoryHistoryTests
             await repository.RunAsync(new SpreadVolume(_volume));
         }
 
-        public Task PruneAsync() =>
+        public Task<PruneReport> PruneAsync() =>
             repository.PruneAsync(new PruneRequest(null, new Retention(Last: 2), [], TakesUnfinished: true));
 
         // Kills the work at its first operation, then at its second, and so on until it ends by itself.

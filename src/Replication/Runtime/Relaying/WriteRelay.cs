@@ -2,7 +2,6 @@ using System.Diagnostics.CodeAnalysis;
 using Ublk.Replication.Primary;
 using Ublk.Replication.State;
 using Ublk.Uring;
-using Ublk.Wire;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 
