@@ -46,7 +46,7 @@ public sealed class BackupStatusTests
             Assert.Matches($@"\ndb +never +- +02:00 .* {far} *\n", await TypeAsync("status"));
 
             string image = cluster.ImagesOf((await node.VolumeAsync("db"))!.Value)[0];
-            Assert.Matches("volume name +db\n", await TypeAsync($"replica inspect {image}"));
+            Assert.Matches("volume name +db\n", (await node.DoAsync("replica", "inspect", image)).Output);
         });
     }
 }
