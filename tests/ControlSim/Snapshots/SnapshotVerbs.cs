@@ -17,6 +17,7 @@ internal static class SnapshotVerbs
         new("delete during a copy", 1, step => step.InterruptAsync(
             adding => VolumeVerbs.AddReplicaAsync(adding, new()), DeleteAsync)),
         new("read", 1, ReadAsync),
+        new("read a group", 1, ReadGroupAsync),
         new("clone", 2, CloneAsync),
         new("import", 1, FillAsync),
     ];
@@ -124,6 +125,20 @@ internal static class SnapshotVerbs
         ReadingView reading = await step.CallAsync(
             DataApi.OpenReading, new() { Volume = step.Name, Snapshot = name, Local = name is null });
         RequirePresent(step, [reading.Mark], name is null ? beganMs : 0);
+        await CheckBytesAsync(step, reading);
+    }
+
+    private static async Task ReadGroupAsync(Step step)
+    {
+        long beganMs = step.World.NowMs;
+        IReadOnlyList<ReadingView> readings = await step.CallAsync(
+            DataApi.OpenGroupReading, new([.. step.State.Volumes.Select(one => one.Name)], Local: true));
+        RequirePresent(step, [.. readings.Select(one => one.Mark)], beganMs);
+        await Task.WhenAll(readings.Select(reading => CheckBytesAsync(step, reading)));
+    }
+
+    private static async Task CheckBytesAsync(Step step, ReadingView reading)
+    {
         await step.World.Time.DelayAsync(step.Random.Next(4000));
         _ = await step.CallAsync(DataApi.RenewReading.For(reading.Id));
         byte[] bytes = await step.CallAsync(DataApi.ReadBytes.For(reading.Id, 0, reading.SizeBytes));
@@ -131,7 +146,7 @@ internal static class SnapshotVerbs
         if (Contents.Of(BlockBytes.Decode(bytes)) != step.World.Check<ContentsCheck>().At(reading.Mark))
         {
             step.World.Fail(
-                "wrong bytes read", $"a reading of {step.Name} does not have the bytes of its mark");
+                "wrong bytes read", $"a reading of {reading.Volume} does not have the bytes of its mark");
         }
 
         _ = await step.CallAsync(DataApi.CloseReading.For(reading.Id));
