@@ -2,75 +2,92 @@ using Ublk.Backups.Packs;
 
 namespace Ublk.Backups;
 
+/// <param name="Manifest">Null if it is damaged, or gone; then there is no problem either.</param>
+/// <param name="IsKnown">Whether all that the backup needs could be told.</param>
+internal sealed record JudgedBackup(string Name, Manifest? Manifest, string? Problem, bool IsKnown);
+
 /// <summary>
 /// Compares the objects that backups need with a repository's list, without any key. A section that several
-/// backups share is read once. One call at a time.
+/// backups share is read once. Thread-safe.
 /// </summary>
-/// <param name="onNeeded">Is told of each object, at least when the first backup needs it.</param>
+/// <param name="onNeeded">
+/// Is told of each object, one at a time, at least when the first backup needs it.
+/// </param>
 internal sealed class BackupNeeds(
     BackupRepository repository, ChunkIndex stock, Action<ChunkName>? onNeeded = null)
 {
-    private readonly Dictionary<Blob, Tally> _sections = [];
+    private readonly LoadCache<Blob, Tally> _sections = new(capacity: long.MaxValue);
+    private readonly Lock _counting = new();
 
-    /// <summary>What a backup lacks.</summary>
-    /// <returns>The problem, or null; and whether all that the backup needs could be told.</returns>
-    public async Task<(string? Problem, bool IsKnown)> JudgeAsync(Manifest manifest, CancellationToken ended)
+    /// <summary>
+    /// Reads and judges backups, several at once unless there are chunks, whose manifests can be huge.
+    /// </summary>
+    public IAsyncEnumerable<JudgedBackup> JudgeAsync(IEnumerable<string> names, CancellationToken ended) =>
+        ReadAhead.SelectAsync(
+            names, stock.Objects.Values.All(one => one.IsPack) ? BackupRepository.InFlight : 1, JudgeAsync,
+            ended);
+
+    public async Task<JudgedBackup> JudgeAsync(string name, CancellationToken ended)
     {
-        IReadOnlyList<SectionEntry> sections = manifest.Sections ?? [];
-        await foreach ((Blob index, SectionIndex? section, string? problem) in ReadAhead.SelectAsync(
-            sections.Where(one => !_sections.ContainsKey(one.Index)), BackupRepository.InFlight,
-            (one, token) => TryReadAsync(one, manifest.SizeBytes, token), ended))
-        {
-            _sections[index] =
-                Count((section?.Packs ?? []).Append(index.Holder)) with { Unreadable = problem };
-        }
+        (Manifest? manifest, string? problem) = await repository.TryReadAsync(name, ended);
+        return manifest is null ? new(name, null, problem, false) : await JudgeAsync(manifest, ended);
+    }
 
-        List<Tally> tallies = [.. sections.Select(one => _sections[one.Index])];
+    public async Task<JudgedBackup> JudgeAsync(Manifest manifest, CancellationToken ended)
+    {
+        List<Tally> tallies = await ReadAhead.SelectAsync(
+            manifest.Sections ?? [], BackupRepository.InFlight,
+            (one, _) => _sections.GetAsync(one.Index, () => CountAsync(one, manifest.SizeBytes, ended)),
+            ended).ToListAsync(ended);
         tallies.Add(Count(manifest.Chunks.Select(chunk => chunk.Name)));
         if (tallies.Select(one => one.Unreadable).OfType<string>().FirstOrDefault() is { } unreadable)
         {
-            return ($"an index cannot be read: {unreadable}", false);
+            return new(manifest.Id, manifest, $"an index cannot be read: {unreadable}", false);
         }
 
         (int lacking, int archived) = (tallies.Sum(one => one.Lacking), tallies.Sum(one => one.Archived));
         string lack = $"it lacks {lacking} of its {tallies.Sum(one => one.All)} " +
             (manifest.Format == 1 ? "chunks" : "packs") +
             (archived == 0 ? "" : $"; the store has moved {archived} of them to an archive class");
-        return (lacking == 0 ? null : lack, true);
+        return new(manifest.Id, manifest, lacking == 0 ? null : lack, true);
     }
 
     private Tally Count(IEnumerable<ChunkName> objects)
     {
         (int all, int lacking, int archived) = (0, 0, 0);
-        foreach (ChunkName name in objects)
+        lock (_counting)
         {
-            onNeeded?.Invoke(name);
-            all++;
-            if (!stock.Has(name))
+            foreach (ChunkName name in objects)
             {
-                lacking++;
-                archived += stock.Objects.GetValueOrDefault(name).IsArchived ? 1 : 0;
+                onNeeded?.Invoke(name);
+                all++;
+                if (!stock.Has(name))
+                {
+                    lacking++;
+                    archived += stock.Objects.GetValueOrDefault(name).IsArchived ? 1 : 0;
+                }
             }
         }
 
         return new Tally(all, lacking, archived);
     }
 
-    private async Task<(Blob, SectionIndex?, string?)> TryReadAsync(
-        SectionEntry entry, long sizeBytes, CancellationToken ended)
+    private async Task<Tally> CountAsync(SectionEntry entry, long sizeBytes, CancellationToken ended)
     {
-        if (stock.Objects.GetValueOrDefault(entry.Index.Holder).IsArchived && !stock.TrustsArchive)
+        Tally index = Count([entry.Index.Holder]);
+        if (index.Archived > 0)
         {
-            return (entry.Index, null, "the store has moved it to an archive class");
+            return index with { Unreadable = "the store has moved it to an archive class" };
         }
 
         try
         {
-            return (entry.Index, await repository.ReadSectionAsync(entry, sizeBytes, ended), null);
+            SectionIndex section = await repository.ReadSectionAsync(entry, sizeBytes, ended);
+            return Count(section.Packs.Append(entry.Index.Holder));
         }
         catch (DamageException damage)
         {
-            return (entry.Index, null, damage.Message);
+            return index with { Unreadable = damage.Message };
         }
     }
 

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Collections.Concurrent;
 using System.Text;
 using Ublk.Backups.Age;
 using Ublk.Common;
@@ -122,21 +121,17 @@ internal sealed partial class BackupRepository : IDisposable
 
     /// <summary>The newest backup under each name that a volume has had, if its first lines say so.</summary>
     public async Task<IReadOnlyList<string>> NewestOfAsync(
-        VolumeId volume, IEnumerable<string> backups, CancellationToken ended)
-    {
-        ConcurrentBag<string> found = [];
-        await Parallel.ForEachAsync(
+        VolumeId volume, IEnumerable<string> backups, CancellationToken ended) =>
+        await ReadHeadsAsync(
             backups.GroupBy(BackupNames.VolumeOf, StringComparer.Ordinal).Select(named => named.Last()),
-            ended,
-            async (name, token) =>
-            {
-                if ((await ReadHeadAsync(name, token))?.Mark.Volume == volume)
-                {
-                    found.Add(name);
-                }
-            });
-        return [.. found.OrderByDescending(BackupNames.TimeOf)];
-    }
+            ended)
+            .Where(one => one.Head?.Mark.Volume == volume).Select(one => one.Name)
+            .OrderByDescending(BackupNames.TimeOf).ToListAsync(ended);
+
+    /// <summary>Like <see cref="ReadHeadAsync"/>, for many at once.</summary>
+    public IAsyncEnumerable<(string Name, Manifest? Head)> ReadHeadsAsync(
+        IEnumerable<string> backups, CancellationToken ended) => ReadAhead.SelectAsync(
+            backups, Store.InFlight, async (name, token) => (name, await ReadHeadAsync(name, token)), ended);
 
     /// <summary>See <see cref="Manifest.ParseHead"/>; null if the manifest is gone or damaged.</summary>
     public async Task<Manifest?> ReadHeadAsync(string backup, CancellationToken ended)
@@ -231,11 +226,8 @@ internal sealed partial class BackupRepository : IDisposable
     // The newest backup of each volume that these are of; empty if their first lines name only one.
     private async Task<Dictionary<VolumeId, string>> OriginsAsync(string[] backups, CancellationToken ended)
     {
-        List<(string Name, VolumeId? Volume)> claims = [];
-        foreach (string name in backups)
-        {
-            claims.Add((name, (await ReadHeadAsync(name, ended))?.Mark.Volume));
-        }
+        List<(string Name, VolumeId? Volume)> claims = await ReadHeadsAsync(backups, ended)
+            .Select(one => (one.Name, one.Head?.Mark.Volume)).ToListAsync(ended);
 
         // Those lines may have rotted, so a second volume is believed only from a whole manifest.
         _ = claims.RemoveAll(claim => claim.Volume is null);

@@ -105,10 +105,8 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         }
 
         Dictionary<string, Manifest> heads = new(StringComparer.Ordinal);
-        await foreach ((string name, Manifest? head) in ReadAhead.SelectAsync(
-            request.Keep is null ? [] : all.Except(request.Delete, StringComparer.Ordinal),
-            repository.Store.InFlight,
-            async (name, token) => (name, await repository.ReadHeadAsync(name, token)), ended))
+        await foreach ((string name, Manifest? head) in repository.ReadHeadsAsync(
+            request.Keep is null ? [] : all.Except(request.Delete, StringComparer.Ordinal), ended))
         {
             heads[name] = head?.Id == name ? head
                 : (await repository.TryReadAsync(name, ended)).Manifest ??
@@ -132,16 +130,15 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         HashSet<string> kept = new(StringComparer.Ordinal), damaged = new(StringComparer.Ordinal);
         while (expiry.Kept(damaged).Except(kept, StringComparer.Ordinal).ToArray() is [_, ..] unread)
         {
-            foreach (string name in unread)
+            await foreach (JudgedBackup backup in needs.JudgeAsync(unread, ended))
             {
-                if (await repository.TryReadAsync(name, ended) is not ({ } manifest, _) ||
-                    await needs.JudgeAsync(manifest, ended) is not (var problem, IsKnown: true))
+                if (!backup.IsKnown)
                 {
-                    throw await RefusalAsync(name, all, ended);
+                    throw await RefusalAsync(backup.Name, all, ended);
                 }
 
-                _ = kept.Add(name);
-                _ = problem is not null && damaged.Add(name);
+                _ = kept.Add(backup.Name);
+                _ = backup.Problem is not null && damaged.Add(backup.Name);
             }
         }
 
@@ -156,16 +153,12 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         bool IsUnneeded(ChunkName name) => stock.Objects.TryGetValue(name, out var found) && !found.IsNeeded;
         HashSet<ChunkName> unused = request.TakesUnfinished ? [.. stock.Objects.Keys.Where(IsUnneeded)] : [];
         var needs = new BackupNeeds(repository, stock, name => _ = IsUnneeded(name) && unused.Add(name));
-        foreach (string name in deleted)
+        await foreach (JudgedBackup backup in needs.JudgeAsync(deleted, ended))
         {
-            if (await repository.TryReadAsync(name, ended) is ({ } manifest, _))
-            {
-                _ = await needs.JudgeAsync(manifest, ended);
-            }
-            else if (!request.Delete.Contains(name, StringComparer.Ordinal))
+            if (backup.Manifest is null && !request.Delete.Contains(backup.Name, StringComparer.Ordinal))
             {
                 // Its first lines, by which it has expired, may be wrong.
-                throw await RefusalAsync(name, all, ended);
+                throw await RefusalAsync(backup.Name, all, ended);
             }
         }
 
@@ -181,12 +174,8 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         string? reason = null;
         foreach (string other in all)
         {
-            (Manifest? manifest, string? problem) = await repository.TryReadAsync(other, ended);
-            if (manifest is not null && await needs.JudgeAsync(manifest, ended) is (var lack, IsKnown: false))
-            {
-                problem = lack;
-            }
-
+            string? problem =
+                await needs.JudgeAsync(other, ended) is { IsKnown: false } unknown ? unknown.Problem : null;
             reason = other == name ? problem : reason;
             if (other == name || problem is not null)
             {

@@ -121,7 +121,7 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
         ChunkIndex stock = await repository.StockAsync(ended);
         stock.TrustsArchive = true;
         if (!SkipsDamaged &&
-            await new BackupNeeds(repository, stock).JudgeAsync(manifest, ended) is ({ } problem, _))
+            await new BackupNeeds(repository, stock).JudgeAsync(manifest, ended) is { Problem: { } problem })
         {
             throw repository.NotWhole(manifest.Id, problem);
         }

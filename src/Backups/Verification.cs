@@ -76,8 +76,9 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
         IReadOnlyList<string> names, CancellationToken ended)
     {
         var needs = new BackupNeeds(repository, await repository.StockAsync(ended));
-        return await JudgeAsync(
-            names, async (manifest, _) => (await needs.JudgeAsync(manifest, ended)).Problem, ended);
+        return await needs.JudgeAsync(names, ended)
+            .Where(one => one.Manifest is not null || one.Problem is not null)
+            .Select(one => BackupState.Of(one.Name, one.Manifest, one.Problem)).ToListAsync(ended);
     }
 
     /// <summary>Reads all data of some backups, and notes the damaged objects for the next run.</summary>
@@ -85,28 +86,19 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
         IReadOnlyList<string> names, CancellationToken ended)
     {
         HashSet<ChunkName> noted = await repository.DamagedAsync(ended);
-        IReadOnlyList<BackupState> states = await JudgeAsync(
-            names,
-            (manifest, place) =>
-                ReadAsync(manifest, part => attendance.Progress((place + part) / names.Count), ended),
-            ended);
-        await NoteAsync(noted, names, ended);
-        return states;
-    }
-
-    private async Task<IReadOnlyList<BackupState>> JudgeAsync(
-        IReadOnlyList<string> names, Func<Manifest, int, Task<string?>> judge, CancellationToken ended)
-    {
         List<BackupState> states = [];
         foreach ((int place, string name) in names.Index())
         {
             (Manifest? manifest, string? problem) = await repository.TryReadAsync(name, ended);
             if (manifest is not null || problem is not null)
             {
-                states.Add(BackupState.Of(name, manifest, problem ?? await judge(manifest!, place)));
+                problem ??= await ReadAsync(
+                    manifest!, part => attendance.Progress((place + part) / names.Count), ended);
+                states.Add(BackupState.Of(name, manifest, problem));
             }
         }
 
+        await NoteAsync(noted, names, ended);
         return states;
     }
 

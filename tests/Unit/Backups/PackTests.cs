@@ -1,6 +1,7 @@
 using Ublk.Backups;
 using Ublk.Backups.Packs;
 using Ublk.Replication.Snapshots;
+using Ublk.Testing;
 using Xunit;
 using static Ublk.Tests.Unit.Backups.ChangingVolume;
 
@@ -180,6 +181,46 @@ public sealed class PackTests
 
         // The index of the section, that of the segment, and one blob.
         Assert.Equal(3, fetches);
+    }
+
+    // One after the other, each backup would add a distant store's delay to every restore, list and prune.
+    [Theory]
+    [InlineData("restore", "backups/")]
+    [InlineData("list", "backups/")]
+    [InlineData("list", "packs/")]
+    [InlineData("prune", "packs/")]
+    public async Task SeveralBackupsAreReadAtOnce(string verb, string folder)
+    {
+        const int Backups = 3;
+        using TestRepository repository = await TestRepository.MakeAsync(format: 2);
+        ChangingVolume volume = Filled(1);
+        for (int round = 0; round < Backups; round++)
+        {
+            await repository.RunAsync(volume.Write(0, Page, seed: 2 + round));
+        }
+
+        int waiting = 0;
+        var allWait = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Task WaitForAllAsync()
+        {
+            _ = Interlocked.Increment(ref waiting) == Backups && allWait.TrySetResult();
+            return allWait.Task.WaitAsync(Wait.Limit);
+        }
+
+        repository.Wrap = store => new WatchedStore(store, (_, _) => { })
+        {
+            Delay = key =>
+                key.StartsWith(folder, StringComparison.Ordinal) ? WaitForAllAsync() : Task.CompletedTask,
+        };
+        using BackupRepository open = await repository.OpenAsync();
+        var verification = new Verification(open, new Attendance(TimeProvider.System, default));
+        await (verb switch
+        {
+            "restore" => (Task)open.FindAsync("db", TimeProvider.System, default),
+            "list" => verification.ListAsync(await open.BackupsAsync(default), default),
+            _ => repository.PruneAsync(new PruneRequest(null, null, [], TakesUnfinished: false)),
+        });
+        Assert.True(allWait.Task.IsCompleted);
     }
 
     private static ChangingVolume Filled(int mebibytes) =>

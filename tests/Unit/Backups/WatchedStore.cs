@@ -10,9 +10,13 @@ internal sealed class WatchedStore(IObjectStore store, Action<string, string> be
 {
     public string Address => store.Address;
 
+    /// <summary>Gets the key of each read, which waits for the result.</summary>
+    public Func<string, Task> Delay { get; init; } = _ => Task.CompletedTask;
+
     public async Task<byte[]?> GetAsync(string key, ByteRange? part, CancellationToken cancellationToken)
     {
         before(part is null ? "get" : $"get {part.Value.LengthBytes}", key);
+        await Delay(key);
         return await store.GetAsync(key, part, cancellationToken);
     }
 

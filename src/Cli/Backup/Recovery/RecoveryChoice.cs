@@ -115,9 +115,8 @@ internal sealed class RecoveryChoice(
         foreach (string member in members.Union([name], StringComparer.Ordinal)
             .Where(member => !Except.Contains(BackupNames.VolumeOf(member), StringComparer.Ordinal)))
         {
-            (Manifest? manifest, string? problem) = await repository.TryReadAsync(member, ended);
-            problem ??= manifest is null
-                ? "it is missing" : (await needs.JudgeAsync(manifest, ended)).Problem;
+            (_, Manifest? manifest, string? problem, _) = await needs.JudgeAsync(member, ended);
+            problem ??= manifest is null ? "it is missing" : null;
             if (problem is not null)
             {
                 return ([], member == name ? problem : $"{member} of its group is not whole, as {problem}; " +
@@ -173,9 +172,8 @@ internal sealed class RecoveryChoice(
 
     private async Task NoteFormerGroupAsync(Manifest alone)
     {
-        Manifest? grouped = await ReadAhead.SelectAsync(
-            _byVolume[alone.Source.Volume].Reverse(), BackupRepository.InFlight,
-            repository.ReadHeadAsync, ended)
+        Manifest? grouped = await repository.ReadHeadsAsync(_byVolume[alone.Source.Volume].Reverse(), ended)
+            .Select(one => one.Head)
             .FirstOrDefaultAsync(head => head?.Source.Group.Count(_chosen.ContainsKey) > 1, ended);
         if (grouped is not null)
         {
