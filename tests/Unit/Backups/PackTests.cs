@@ -201,17 +201,16 @@ public sealed class PackTests
 
         int waiting = 0;
         var allWait = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        Task WaitForAllAsync()
+        async Task WaitForAllAsync(string key)
         {
-            _ = Interlocked.Increment(ref waiting) == Backups && allWait.TrySetResult();
-            return allWait.Task.WaitAsync(Wait.Limit);
+            if (key.StartsWith(folder, StringComparison.Ordinal))
+            {
+                _ = Interlocked.Increment(ref waiting) == Backups && allWait.TrySetResult();
+                await allWait.Task.WaitAsync(Wait.Limit);
+            }
         }
 
-        repository.Wrap = store => new WatchedStore(store, (_, _) => { })
-        {
-            Delay = key =>
-                key.StartsWith(folder, StringComparison.Ordinal) ? WaitForAllAsync() : Task.CompletedTask,
-        };
+        repository.Wrap = store => new WatchedStore(store, (_, _) => { }) { Delay = WaitForAllAsync };
         using BackupRepository open = await repository.OpenAsync();
         var verification = new Verification(open, new Attendance(TimeProvider.System, default));
         await (verb switch
