@@ -35,14 +35,11 @@ internal sealed class ImageMount(TimeProvider time) : IAsyncDisposable
 
     /// <summary>Returns the type of the filesystem.</summary>
     /// <param name="partition">Its number; null if the image has at most one.</param>
-    public async Task<string> MountAsync(string directory, int blockBytes, int? partition)
+    public async Task<string> MountAsync(string directory, int? partition)
     {
         await ConnectAsync();
-        (long offset, long? length) = await PartitionAsync(blockBytes, partition);
-        ChildResult probe = await _programs.ResultAsync(
-            "blkid", ["--probe", "--offset", $"{offset}", "--output", "export", Image]);
-        string[] found = probe.Output.Split('\n');
-        string? type = found.FirstOrDefault(line => line.StartsWith("TYPE=", StringComparison.Ordinal))?[5..];
+        (_, long offset, long length, string[] found) = await PartitionAsync(partition);
+        string? type = found.FirstOrDefault(IsType)?[5..];
         if (type is null || !found.Contains("USAGE=filesystem", StringComparer.Ordinal))
         {
             throw new CommandException(ExitCode.BadImage,
@@ -51,12 +48,10 @@ internal sealed class ImageMount(TimeProvider time) : IAsyncDisposable
                 "restore it as a volume instead, see 'qublk volume create --help'");
         }
 
-        // The device is writable, so that the kernel can replay a journal.
-        string loop = await _programs.RunAsync("losetup",
-        [
-            "--find", "--show", "--sector-size", $"{blockBytes}", "--offset", $"{offset}",
-            "--sizelimit", $"{length ?? 0}", Image,
-        ]);
+        // The device is writable, so that the kernel can replay a journal. Its small sectors suit every
+        // filesystem.
+        string loop = await _programs.RunAsync(
+            "losetup", "--find", "--show", "--offset", $"{offset}", "--sizelimit", $"{length}", Image);
         try
         {
             _ = Directory.CreateDirectory(directory);
@@ -120,30 +115,45 @@ internal sealed class ImageMount(TimeProvider time) : IAsyncDisposable
         }
     }
 
-    private async Task<(long OffsetBytes, long? LengthBytes)> PartitionAsync(int blockBytes, int? wanted)
+    private async Task<Partition> PartitionAsync(int? wanted)
     {
-        // partx fails for an image without a partition table.
-        ChildResult table = await _programs.ResultAsync(
-            "partx", ["-g", "--raw", "--sector-size", $"{blockBytes}", "-o", "NR,START,SECTORS", Image]);
-        (long Number, long OffsetBytes, long LengthBytes)[] all =
-        [
-            .. from line in table.LastLines(int.MaxValue)
-               let words = line.Split(' ')
-               let numbers = Array.ConvertAll(words, word => long.Parse(word, CultureInfo.InvariantCulture))
-               select (numbers[0], numbers[1] * SectorBytes, numbers[2] * SectorBytes),
-        ];
+        // A guest may have seen other sectors than the volume's, and an MBR does not say which it counts.
+        List<Partition>[] readings = [await PartitionsAsync(SectorBytes), await PartitionsAsync(4096)];
+        List<Partition> all = readings.MaxBy(
+            reading => (reading.Count(one => one.Probe.Any(IsType)), reading.Count))!;
         if (all is [])
         {
-            return wanted is null ? (0, null)
+            return wanted is null ? new Partition(0, 0, 0, await ProbeAsync(0))
                 : throw new CommandException(ExitCode.Usage, "it has no partitions", "leave out --partition");
         }
 
-        string[] names = Array.ConvertAll(all, one => $"{one.Number} ({Sizes.Format(one.LengthBytes)})");
-        return Array.FindAll(all, one => wanted is null || one.Number == wanted) is [var only]
-            ? (only.OffsetBytes, only.LengthBytes)
+        string[] names = [.. all.Select(one => $"{one.Number} ({Sizes.Format(one.LengthBytes)})")];
+        return all.FindAll(one => wanted is null || one.Number == wanted) is [var only] ? only
             : throw new CommandException(
                 ExitCode.Usage, $"it has the partitions {Phrase.And(names)}", "choose one with --partition");
     }
+
+    private async Task<List<Partition>> PartitionsAsync(int sectorBytes)
+    {
+        // partx fails for an image without a partition table, and always prints sectors of 512 bytes.
+        ChildResult table = await _programs.ResultAsync(
+            "partx", ["-g", "--raw", "--sector-size", $"{sectorBytes}", "-o", "NR,START,SECTORS", Image]);
+        List<Partition> all = [];
+        foreach (string line in table.LastLines(int.MaxValue))
+        {
+            long[] numbers =
+                Array.ConvertAll(line.Split(' '), word => long.Parse(word, CultureInfo.InvariantCulture));
+            long offset = numbers[1] * SectorBytes;
+            all.Add(new Partition(numbers[0], offset, numbers[2] * SectorBytes, await ProbeAsync(offset)));
+        }
+
+        return all;
+    }
+
+    private async Task<string[]> ProbeAsync(long offsetBytes) => (await _programs.ResultAsync(
+        "blkid", ["--probe", "--offset", $"{offsetBytes}", "--output", "export", Image])).Output.Split('\n');
+
+    private static bool IsType(string line) => line.StartsWith("TYPE=", StringComparison.Ordinal);
 
     private async Task HideAsync()
     {
@@ -157,4 +167,8 @@ internal sealed class ImageMount(TimeProvider time) : IAsyncDisposable
             Directory.Delete(_folder, recursive: true);
         }
     }
+
+    /// <param name="LengthBytes">0 for the whole image.</param>
+    /// <param name="Probe">The lines that blkid prints for it.</param>
+    private sealed record Partition(long Number, long OffsetBytes, long LengthBytes, string[] Probe);
 }

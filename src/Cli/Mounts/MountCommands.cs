@@ -134,7 +134,7 @@ internal static class MountCommands
         try
         {
             await await Task.WhenAny(listening.Task, export);
-            string type = await mount.MountAsync(directory, image.BlockBytes, parse.GetValue(s_partition));
+            string type = await mount.MountAsync(directory, parse.GetValue(s_partition));
             _ = output.Answer(
                 new MountReport(name, directory, type, Environment.ProcessId), BackupJson.Default.MountReport,
                 (_, _) => output.Say($"{name} is mounted read-only at {directory}; to end that: " +

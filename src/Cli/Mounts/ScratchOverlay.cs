@@ -1,3 +1,4 @@
+using System.Buffers;
 using Ublk.Common;
 using Ublk.Replication.Snapshots;
 
@@ -8,10 +9,13 @@ namespace Ublk.Cli.Mounts;
 /// </summary>
 internal sealed class ScratchOverlay : IDisposable
 {
+    /// <summary>The unit of requests, because a filesystem may use less than the image's blocks.</summary>
+    public const int SectorBytes = 512;
+
     private readonly IFrozenImage _image;
     private readonly FileStream _file;
 
-    // Where each written block of the image is in the file.
+    // Where each written sector of the image is in the file.
     private readonly Dictionary<long, long> _places = [];
 
     public ScratchOverlay(IFrozenImage image, string directory)
@@ -29,25 +33,28 @@ internal sealed class ScratchOverlay : IDisposable
     /// <summary>Is told why a request has failed.</summary>
     public Action<Exception> OnFailure { get; init; } = _ => { };
 
-    /// <param name="bytes">Whole blocks.</param>
+    /// <param name="bytes">Whole sectors.</param>
     public void Write(long offsetBytes, ReadOnlySpan<byte> bytes)
     {
         lock (_places)
         {
-            for (int at = 0; at < bytes.Length; at += _image.BlockBytes)
+            for (int at = 0; at < bytes.Length; at += SectorBytes)
             {
-                long place = _places.GetValueOrDefault(
-                    offsetBytes + at, (long)_places.Count * _image.BlockBytes);
-                RandomAccess.Write(_file.SafeFileHandle, bytes.Slice(at, _image.BlockBytes), place);
+                long place = _places.GetValueOrDefault(offsetBytes + at, (long)_places.Count * SectorBytes);
+                RandomAccess.Write(_file.SafeFileHandle, bytes.Slice(at, SectorBytes), place);
                 _places[offsetBytes + at] = place;
             }
         }
     }
 
-    /// <param name="buffer">Whole blocks.</param>
+    /// <param name="buffer">Whole sectors.</param>
     public async Task ReadAsync(long offsetBytes, Memory<byte> buffer, CancellationToken ended)
     {
-        await _image.ReadAsync(offsetBytes, buffer, ended);
+        int before = (int)(offsetBytes % _image.BlockBytes);
+        int length = (before + buffer.Length + _image.BlockBytes - 1) & -_image.BlockBytes;
+        using IMemoryOwner<byte> blocks = MemoryPool<byte>.Shared.Rent(length);
+        await _image.ReadAsync(offsetBytes - before, blocks.Memory[..length], ended);
+        blocks.Memory.Slice(before, buffer.Length).CopyTo(buffer);
         CopyWritten(offsetBytes, buffer.Span);
     }
 
@@ -57,13 +64,13 @@ internal sealed class ScratchOverlay : IDisposable
     {
         lock (_places)
         {
-            for (int at = 0; at < buffer.Length; at += _image.BlockBytes)
+            for (int at = 0; at < buffer.Length; at += SectorBytes)
             {
-                Span<byte> block = buffer.Slice(at, _image.BlockBytes);
+                Span<byte> sector = buffer.Slice(at, SectorBytes);
                 if (_places.TryGetValue(offsetBytes + at, out long place) &&
-                    RandomAccess.Read(_file.SafeFileHandle, block, place) < block.Length)
+                    RandomAccess.Read(_file.SafeFileHandle, sector, place) < sector.Length)
                 {
-                    throw new IOException("the scratch file has lost a block");
+                    throw new IOException("the scratch file has lost a sector");
                 }
             }
         }

@@ -24,7 +24,8 @@ internal sealed class FrozenTarget(
 
     public BlockLimits Limits { get; } = new()
     {
-        LogicalBlockBytes = image.BlockBytes, MaxRequests = 16, IsReadOnly = overlay is null,
+        LogicalBlockBytes = overlay is null ? image.BlockBytes : ScratchOverlay.SectorBytes,
+        MaxRequests = 16, IsReadOnly = overlay is null,
     };
 
     public long SizeBytes => image.SizeBytes;

@@ -35,13 +35,15 @@ public sealed class MountTests
         await node.DoAsync("snapshot", "delete", "db@monday", "--yes");
     });
 
-    [Fact]
-    public Task APartitionIsChosenAndDamageIsNamed() => RunAsync(async (node, files) =>
+    [Theory]
+    [InlineData("2048,16384\\n32768,16384")] // In sectors of 512 bytes.
+    [InlineData("256,2048\\n4096,2048")] // The same in sectors of 4 KiB.
+    public Task APartitionIsChosenAndDamageIsNamed(string table) => RunAsync(async (node, files) =>
     {
         string image = $"{files}/disk", source = $"backup mount {files}/backups db --key-file {files}/key";
         await File.WriteAllTextAsync($"{Directory.CreateDirectory($"{files}/tree").FullName}/word", "second");
         (await Qublk.ToolAsync("sh", "-ec",
-            $"truncate -s 32M {image}; printf '1M,8M\\n16M,8M\\n' | sfdisk -q {image}; " +
+            $"truncate -s 32M {image}; printf '{table}\\n' | sfdisk -q {image}; " +
             $"mkfs.ext4 -q -E offset={16 << 20} -d {files}/tree {image} 8M")).Done();
         await SaveAsync(node, files, image);
         (await AskAsync(node, $"{source} {files}/old")).Refused(2, "partitions 1 (8 MiB) and 2 (8 MiB)");
@@ -65,10 +67,13 @@ public sealed class MountTests
     // In a process of its own, because the command starts itself again.
     private static Task<Outcome> AskAsync(TestNode node, string line) => node.AskAsync(line.Split(' '));
 
+    // The volume has larger blocks than its filesystem expects, as under a virtual machine.
     private static async Task SaveAsync(TestNode node, string files, string image)
     {
         string naming = $"--naming-key-file {files}/naming";
-        (await AskAsync(node, $"volume create db --replicas 1 --from-image {image} --format raw")).Done();
+        (await AskAsync(
+            node, $"volume create db --replicas 1 --block-size 4096 --from-image {image} --format raw"))
+            .Done();
         await node.DoAsync("snapshot", "create", "db", "--name", "monday");
         (await AskAsync(node, $"backup init {files}/backups --key-file {files}/key {naming}")).Done();
         (await AskAsync(node, $"backup run {files}/backups db {naming}")).Done();
