@@ -100,7 +100,7 @@ public sealed class RecoveryTests
                     $"{Checkout.Root}/tests/Cluster/Backups/two-volumes.sh", mode, node.SocketOf("db"),
                     node.SocketOf("log"))
                 {
-                    SharesError = true,
+                    SharesError = mode == "load",
                 };
             }
 
