@@ -43,6 +43,7 @@ public sealed class MetricsTests : IDisposable
             Assert.InRange(first[Scrubbed], before, first[Drilled]);
             Assert.InRange(first[Drilled], before, DateTimeOffset.UtcNow.ToUnixTimeSeconds() + 1);
             await ABackupAndASnapshotAreCountedAsync(cluster);
+            await AScheduleHasTheTimeOfItsBackupAsync(cluster);
             await AStandbyHasAnAgeAsync(cluster);
             await PromtoolAcceptsEveryMetricAsync(cluster);
             await alpha.DoAsync("standby", "delete", "copy", "--yes");
@@ -98,6 +99,18 @@ public sealed class MetricsTests : IDisposable
                 Parse(text).GetValueOrDefault("qublk_scheduled_snapshot_timestamp_seconds{volume=db}") > 0 &&
                 Parse(text).GetValueOrDefault("qublk_volume_snapshots{volume=db}") == 1),
             () => "no node has the time of the backup, and the snapshot");
+    }
+
+    private async Task AScheduleHasTheTimeOfItsBackupAsync(TestCluster cluster)
+    {
+        const string Nightly = "qublk_scheduled_backup_timestamp_seconds{volume=db,schedule=nightly}";
+        string repository = $"{cluster.Alpha.Run}/repository";
+        double before = DateTimeOffset.UtcNow.ToUnixTimeSeconds();
+        await cluster.Alpha.DoAsync("backup", "init", repository);
+        await cluster.Alpha.DoAsync(
+            "backup", "schedule", "set", repository, "--name", "nightly", "-l", "tier=gold");
+        Series series = await UntilAnyAsync([.. cluster.Nodes], all => all.GetValueOrDefault(Nightly) > 0);
+        Assert.InRange(series[Nightly], before, DateTimeOffset.UtcNow.ToUnixTimeSeconds() + 1);
     }
 
     private async Task AStandbyHasAnAgeAsync(TestCluster cluster)
