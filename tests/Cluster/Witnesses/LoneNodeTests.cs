@@ -35,6 +35,9 @@ public sealed class LoneNodeTests
         WitnessRun.PlayAsync(cluster, async run =>
         {
             run.MaySeeErrors = true;
+
+            // With automatic failover, a host that reaches no leader gives the volume up after 5 s.
+            await cluster.Alpha.DoAsync("volume", "set", run.Volumes[0].Name, "--failover", "manual");
             await run.HitAsync(cluster.Witness, Fault.Kill);
             long start = Stopwatch.GetTimestamp();
             await run.HitAsync(cluster.Beta, Fault.Kill);

@@ -77,6 +77,14 @@ public sealed class AdminErrorTests
         ["POST /v1/sources/demote"] = $$"""{"ids":["{{Id}}"]}""",
         ["POST /v1/readings/r1/digests"] = """{"ranges":[0,4096],"pieceBytes":4096}""",
         ["POST /v1/readings/r1/blocks"] = """{"ranges":[0,4096]}""",
+        ["POST /v1/services"] = """
+            {"name":"a","volumes":[{"volume":"web","mount":"/srv/a"}],"units":["app"],"address":"192.0.2.1",
+             "check":"tcp:80","node":"a"}
+            """,
+        ["PUT /v1/services/a"] = """{"volumes":[{"volume":"web"}],"units":["app"],"check":"unit:probe"}""",
+        ["POST /v1/services/a/move"] = """{"node":"a","isForced":true}""",
+        ["POST /v1/services/a/stop"] = """{"isForced":true}""",
+        ["POST /v1/services/a/start"] = """{"node":"a"}""",
         ["PATCH /v1/log"] = """{"level":"debug","forSeconds":60}""",
         ["PATCH /v1/nodes/a/log"] = """{"level":"debug","forSeconds":60}""",
         ["PATCH /v1/cluster"] = """{"overcommit":1.5}""",
@@ -93,6 +101,7 @@ public sealed class AdminErrorTests
         "POST /v1/nodes/a/remove", "POST /v1/nodes/a/rotate", "POST /v1/volumes/web/scrub",
         "POST /v1/balance", "POST /v1/drills/allow", "POST /v1/drills/clean", "POST /v1/volumes/web/reserve",
         "POST /v1/jobs/1/cancel", "POST /v1/standbys/web/cancel-switch", "POST /v1/cluster/rotate",
+        "POST /v1/services/a/pause", "POST /v1/services/a/resume",
     ];
 
     public static TheoryData<string> Orders => [.. s_orders.Keys];
@@ -107,7 +116,8 @@ public sealed class AdminErrorTests
             .Select(route => $"{route.Method} " + route.Path.Replace("{id}", "1")
                 .Replace("{drill}", "20260101-000000-abcd").Replace("{reading}", "r1").Replace("{fill}", Id)
                 .Replace("nodes/{name}", "nodes/a").Replace("volumes/{name}", "volumes/web")
-                .Replace("{disk}", "a").Replace("{schedule}", "a").Replace("{name}", "web"));
+                .Replace("{disk}", "a").Replace("{schedule}", "a").Replace("{service}", "a")
+                .Replace("{name}", "web"));
         Assert.Equal(
             all.Order(StringComparer.Ordinal),
             s_orders.Keys.Concat(s_plain).Order(StringComparer.Ordinal), StringComparer.Ordinal);
@@ -130,8 +140,9 @@ public sealed class AdminErrorTests
             Assert.Equal((int)ExitCode.Usage, problem.ExitCode);
         }
 
-        // Clients of earlier releases send a drain without a body.
-        if (!order.EndsWith("/drain", StringComparison.Ordinal))
+        // Clients of earlier releases send a drain without a body. A service's verbs need none either.
+        if (!order.EndsWith("/drain", StringComparison.Ordinal) &&
+            !order.StartsWith("POST /v1/services/", StringComparison.Ordinal))
         {
             await Refused(null, "the body is empty; send a JSON object with ");
             await Refused("", "the body is empty");

@@ -50,6 +50,7 @@ internal sealed partial class FakeOperations
             MapUpgrades(routes);
             MapSnapshots(routes);
             MapStandbys(routes);
+            MapServices(routes);
             return new(routes, new AuditLog("/nonexistent", new AuditLimits(), TimeProvider.System));
         }
     }

@@ -22,6 +22,7 @@ internal sealed class OpenApiDocument
         ("volumes", typeof(VolumeApi)), ("snapshots", typeof(SnapshotApi)), ("data", typeof(DataApi)),
         ("drills", typeof(DrillApi)), ("logins", typeof(LoginApi)), ("access", typeof(AccessApi)),
         ("disks", typeof(DiskApi)), ("standbys", typeof(StandbyApi)), ("sources", typeof(SourceApi)),
+        ("services", typeof(ServiceApi)),
     ];
 
     private readonly JsonObject _document =
@@ -52,7 +53,7 @@ internal sealed class OpenApiDocument
         return document;
     }
 
-    private static IEnumerable<(PropertyInfo Declaration, T Value)> Declared<T>(Type type) =>
+    public static IEnumerable<(PropertyInfo Declaration, T Value)> Declared<T>(Type type) =>
         type.GetProperties(BindingFlags.Public | BindingFlags.Static)
             .Where(property => property.PropertyType.IsAssignableTo(typeof(T)))
             .Select(property => (property, (T)property.GetValue(null)!));

@@ -4,6 +4,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Node.Drills;
 using Ublk.Node.Drills.Reports;
 using Ublk.Tests.Unit.Tidy;
 using Xunit;
@@ -22,6 +23,13 @@ public sealed class OpenApiTests
     [Fact]
     public void TheFileIsGeneratedFromTheEndpoints() =>
         Golden.Compare("src/Node/Admin/openapi.json", s_document.ToJsonString(s_indented) + "\n");
+
+    [Fact]
+    public void EveryDeclaredEndpointIsInTheDocument() => Assert.Empty(
+        from type in typeof(ClusterApi).Assembly.GetTypes().Union(typeof(DrillApi).Assembly.GetTypes())
+        from declared in OpenApiDocument.Declared<Endpoint>(type)
+        where !OpenApiDocument.Endpoints.Contains(declared.Value)
+        select declared.Value.Name);
 
     [Fact]
     public async Task TheOpenApiDocumentIsServed()

@@ -21,7 +21,8 @@ public sealed class RoleTests
         "GET /v1/nodes/{name}/log", "GET /v1/jobs/{id}", "GET /v1/events", "GET /v1/openapi.json",
         "GET /v1/upgrade", "GET /v1/snapshots", "GET /v1/volumes/{name}/snapshots",
         "GET /v1/volumes/{name}/snapshots/{snapshot}", "GET /v1/watch", "GET /v1/schedules",
-        "GET /v1/standbys",
+        "GET /v1/standbys", "GET /v1/services", "GET /v1/services/{service}",
+        "GET /v1/services/{service}/explain",
     ];
 
     private static readonly string[] s_standby =
@@ -38,6 +39,9 @@ public sealed class RoleTests
         "POST /v1/volumes/{name}/share", "POST /v1/volumes/{name}/unshare", "POST /v1/volumes/{name}/scrub",
         "POST /v1/nodes/{name}/maintain", "POST /v1/nodes/{name}/end-maintenance",
         "POST /v1/drills", "POST /v1/drills/stop", "POST /v1/drills/clean", "POST /v1/drills/{drill}/probes",
+        "POST /v1/services/{service}/move", "POST /v1/services/{service}/stop",
+        "POST /v1/services/{service}/start", "POST /v1/services/{service}/pause",
+        "POST /v1/services/{service}/resume",
     ];
 
     private static readonly string[] s_local =
