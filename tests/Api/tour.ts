@@ -326,6 +326,9 @@ async function leave() {
   assert.equal((await ok(() => api.POST("/v1/disks", { body: { path, class: "ssd" } }))).name, "data");
   await ok(() => api.POST("/v1/nodes/{name}/rotate", of(gamma.name)));
   assert((await ok(() => api.POST("/v1/cluster/rotate"))).accesses.length > 0);
+  // Only qublk follows the handover to the new authority. Any other client must be given its certificate.
+  const { authorities } = await ok(() => connect({ socketPath: alpha.socketPath }).GET("/v1/remote"));
+  for (const door of Object.values(doors.remote!)) door.ca = authorities;
   assert((await ok(() => api.GET("/v1/events", { params: { query: { after: 0 } } }))).id > 0);
   const { records } = await ok(() => api.POST("/v1/nodes/{name}/audit", { ...of(alpha.name), body: {} }));
   assert(records.some((record) => record.access === "operate" && record.text.includes("/move")));
