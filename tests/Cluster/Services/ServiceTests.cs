@@ -66,6 +66,19 @@ public sealed class ServiceTests
         Assert.False(await cluster[gamma].IsActiveAsync("app"));
     });
 
+    // The stop may wait for a volume, which only the next daemon can serve.
+    [Fact]
+    public Task TheDaemonCanStartWhileAServiceStops() => ServiceCluster.RunAsync(async cluster =>
+    {
+        TestSystemd systemd = cluster[cluster.Alpha];
+        await systemd.ChangeUnitAsync("ExecStop=sleep 1d\nTimeoutStopSec=infinity");
+        await cluster.CreateAsync(cluster.Alpha);
+        (await systemd.AskAsync("stop", "--no-block", "qublk-service@web.target")).Done();
+        (await systemd.AskAsync("start", "--no-block", "qublk")).Done();
+        await Wait.UntilAsync(() => systemd.IsActiveAsync("qublk"), () => "the daemon waits for the stop");
+        Assert.True(await systemd.IsActiveAsync("qublk-service@web.target"), "the stop has ended");
+    });
+
     [Fact]
     public Task AHostThatIsCutOffStopsItsService() => ServiceCluster.RunAsync(
         async cluster =>

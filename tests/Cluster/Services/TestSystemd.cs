@@ -60,6 +60,9 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
             ExecStart=nbdkit --foreground --port {Port} null
             TimeoutStopSec=2
             """);
+
+        // The node's daemon runs outside of this manager. This unit only takes its place in the order.
+        await File.WriteAllTextAsync(Path.Combine(Units, "qublk.service"), "[Service]\nExecStart=sleep 1d\n");
         string systemctl = Path.Combine(Home, "systemctl");
         await File.WriteAllTextAsync(systemctl, $"""
             #!/bin/sh

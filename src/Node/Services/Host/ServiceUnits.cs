@@ -10,6 +10,9 @@ namespace Ublk.Node.Services.Host;
 /// </summary>
 internal sealed class ServiceUnits(string name, ServiceDefinition service, string runDirectory)
 {
+    private const string StopsAtShutdown =
+        "DefaultDependencies=no\nConflicts=shutdown.target\nBefore=shutdown.target";
+
     public string Target => $"qublk-service@{name}.target";
 
     public string[] FilesystemChecks => [.. Mounted.Select(CheckOf)];
@@ -21,6 +24,8 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
     /// <summary>The units that are active while the service runs.</summary>
     public string[] Running => [.. Mounts, .. service.Units, .. Address];
 
+    private string AfterDaemon => $"qublk-after-daemon@{name}.target";
+
     private IEnumerable<ServiceVolume> Mounted => service.Volumes.Where(one => one.Mount is not null);
 
     private ServiceFiles Files => new(runDirectory, name);
@@ -31,11 +36,19 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
         string header = $"# The daemon writes this file for service {name}.\n[Unit]\n";
         yield return (Target, header + $"""
             Description=qublk: service {name} on this host, with {string.Join(' ', service.Volumes)}
-            After=qublk.service
-            DefaultDependencies=no
-            Conflicts=shutdown.target
-            Before=shutdown.target
+            {Needs(AfterDaemon)}
+            {StopsAtShutdown}
             AssertPathExists={Literal(Files.Started)}
+
+            """);
+
+        // systemd starts no unit while a unit that is ordered directly after it stops. But a stop of the
+        // service needs its volumes, and so the next daemon. This target stops only when that stop has ended.
+        yield return (AfterDaemon, header + $"""
+            Description=qublk: keeps the daemon running until service {name} has stopped at a shutdown
+            After=qublk.service
+            {StopsAtShutdown}
+            StopWhenUnneeded=yes
 
             """);
         foreach (ServiceVolume volume in Mounted)
