@@ -176,18 +176,17 @@ internal static class ServeCommand
         HostLog.Ready(log, ProgramVersion.Text, Standing(host), settings.AdminSocket);
         Exception? failed = await WatchAsync(host, manager, fault.Task, signals.NextAsync(), time);
         report.End("drains: finishes the requests in flight");
-        try
+
+        // No orderly stop follows or outlasts a fault: the other components could hang waiting for the
+        // failed one.
+        if (failed is not null)
         {
-            // No orderly stop follows a fault: the other components could hang waiting for the failed one.
-            return failed is null
-                ? await EndAsync(signals.NextAsync(), parts.StopAsync(), output, log)
-                : Fail(failed, output, log);
+            return Fail(failed, output, log);
         }
-        catch (ObjectDisposedException) when (fault.Task.IsCompleted)
-        {
-            // A loop has failed during the stop.
-            return Fail(await fault.Task, output, log);
-        }
+
+        Task<int> ended = EndAsync(signals.NextAsync(), parts.StopAsync(), output, log);
+        _ = await Task.WhenAny((Task)ended, fault.Task);
+        return fault.Task.IsCompleted ? Fail(await fault.Task, output, log) : await ended;
     }
 
     private static int Fail(Exception fault, Output output, ILogger log)

@@ -249,7 +249,9 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         }
 
         await frontends;
-        if (Interlocked.Exchange(ref _pool, null) is { } pool)
+
+        // Before Linux 6.16, a device that is left still gets requests, and so needs memory, until the exit.
+        if (!isLeft && Interlocked.Exchange(ref _pool, null) is { } pool)
         {
             await Loop.InvokeAsync(pool.Dispose);
         }
