@@ -26,6 +26,16 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
 
     private string AfterDaemon => $"qublk-after-daemon@{name}.target";
 
+    // systemd starts no unit while a unit that is ordered directly after it stops. But a stop of the service
+    // needs its volumes, and so the next daemon. This target stops only when that stop has ended.
+    private string AfterDaemonText => $"""
+        Description=qublk: keeps the daemon running until service {name} has stopped at a shutdown
+        After=qublk.service
+        {StopsAtShutdown}
+        StopWhenUnneeded=yes
+
+        """;
+
     private IEnumerable<ServiceVolume> Mounted => service.Volumes.Where(one => one.Mount is not null);
 
     private ServiceFiles Files => new(runDirectory, name);
@@ -41,16 +51,7 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
             AssertPathExists={Literal(Files.Started)}
 
             """);
-
-        // systemd starts no unit while a unit that is ordered directly after it stops. But a stop of the
-        // service needs its volumes, and so the next daemon. This target stops only when that stop has ended.
-        yield return (AfterDaemon, header + $"""
-            Description=qublk: keeps the daemon running until service {name} has stopped at a shutdown
-            After=qublk.service
-            {StopsAtShutdown}
-            StopWhenUnneeded=yes
-
-            """);
+        yield return (AfterDaemon, header + AfterDaemonText);
         foreach (ServiceVolume volume in Mounted)
         {
             string device = new DeviceRecords(runDirectory).LinkOf(volume.Volume);
