@@ -53,6 +53,16 @@ holds 3 24
 node 3 volume detach tank
 node 3 volume attach tank --ublk
 holds 3 32
+
+say 'the daemon stops under writes, which this kernel cannot hold back'
+daemon=$(cluster_pid 3)
+python3 "$(dirname "$0")/writes-during-stop.py" "$(device_on 3)" "$daemon" &
+writer=$!
+within 60 is_gone "$daemon"
+if grep 'cannot continue' "$cluster/3/log"; then fail 'the stop has failed'; fi
+cluster_start 3
+wait "$writer"
+holds 3 32
 no_io_errors
 node 3 volume detach tank
 node 3 volume delete tank --yes
