@@ -129,6 +129,21 @@ first_boot() {
     for kind in "${kinds[@]}"; do systemctl restart "writer@$kind.service"; done
 }
 
+# An unmount needs the daemon, so systemd must not let the daemon's start wait for one.
+restart_during_stop() {
+    say 'the daemon restarts while a user of the volume stops'
+    mkfifo /run/may-stop
+    systemd-run --unit=slow-stop --property={Requires,After}="$volume" --property=DefaultDependencies=no \
+        --property='ExecStop=/bin/cat /run/may-stop' --property=TimeoutStopSec=infinity sleep infinity
+    systemctl stop --no-block "$volume"
+    timeout 90 systemctl restart qublk.service || fail "the daemon waits: $(systemctl list-jobs)"
+    [[ $(systemctl is-active slow-stop || true) == deactivating ]] || fail 'the stop has ended too early'
+    : >/run/may-stop
+    systemctl stop "$volume"
+    systemctl start "$volume"
+    within 120 mountpoint /mnt/volume
+}
+
 # What the daemons have logged in this boot.
 show_logs() { tail -n 40 "$cluster"/*/log | cut -c 1-250 >&2; }
 
@@ -139,6 +154,7 @@ run_host() {
     within 60 systemctl is-active basic.target
     if ((BOOT == 1)); then
         first_boot
+        restart_during_stop
     else
         for kind in "${kinds[@]}"; do within 120 mountpoint "/mnt/$kind"; done
         say 'all is mounted again'
