@@ -112,9 +112,12 @@ make_fs ext4 "$(readlink -f /run/qublk/devices/db)"
 mount /run/qublk/devices/db "$store"
 echo first >"$store/file"
 within 20 is_in_journal VOLUME=db NODE=alpha CODE=attached
+node 1 volume set db --quorum 3
 expect_code 1 host systemctl start qublk-drill-plan.service
 [[ $(host systemctl show --property ExecMainStatus --value qublk-drill-plan.service) == 10 ]] ||
-    fail 'the plan does not say that a volume with manual failover stops'
+    fail 'the plan does not say that a volume which needs all its replicas stops'
+node 1 volume set db --quorum 2
+host systemctl start qublk-drill-plan.service
 
 passes restart
 says 'the filesystem stayed mounted'
