@@ -79,10 +79,13 @@ public sealed class ServiceTests
         Assert.True(await systemd.IsActiveAsync("qublk-service@web.target"), "the stop has ended");
     });
 
-    [Fact]
-    public Task AHostThatIsCutOffStopsItsService() => ServiceCluster.RunAsync(
+    [Theory]
+    [InlineData("")]
+    [InlineData("ExecStop=sleep 1d\nTimeoutStopSec=infinity")]
+    public Task AHostThatIsCutOffStopsItsService(string lines) => ServiceCluster.RunAsync(
         async cluster =>
         {
+            await cluster[cluster.Alpha].ChangeUnitAsync(lines);
             await cluster.CreateAsync(cluster.Alpha);
             await cluster.SettleAsync();
             cluster.All.Network.Plug(0, isIn: false);

@@ -28,6 +28,9 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
     private static readonly TimeSpan s_connectLimit = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan s_probeLimit = TimeSpan.FromSeconds(1);
 
+    // A unit that has lost a volume may hang in its stop, for which PostgreSQL's unit allows an hour.
+    private static readonly TimeSpan s_killPause = TimeSpan.FromSeconds(20);
+
     private readonly Systemctl _systemd = new(time);
     private readonly ConcurrentDictionary<string, ServiceFiles> _files = new(StringComparer.Ordinal);
 
@@ -227,7 +230,18 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         ServiceUnits units = UnitsOf(service, definition);
 
         // The target's stop ends last, also if the stop of another unit has failed.
-        await _systemd.OrderAsync("stop", [units.Target], over);
+        Task stopped = _systemd.OrderAsync("stop", [units.Target], over);
+        while (!stopped.IsCompleted)
+        {
+            await stopped.WaitAtMostAsync(s_killPause, time, CancellationToken.None);
+            if (!stopped.IsCompleted && !files.Start!.HasVolumes)
+            {
+                _ = await _systemd.RunAsync(
+                    ["systemctl", "kill", "--signal=KILL", "--", .. definition.Units], Systemctl.Limit, over);
+            }
+        }
+
+        await stopped;
         bool hasVolumes = files.Start!.HasVolumes;
         if (!hasVolumes)
         {
