@@ -16,7 +16,6 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     private const string ServicePrefix = "service ";
 
     private readonly NodeWatch _watch = new(self, options);
-    private readonly LinkWatch _links = new(options);
     private readonly Dictionary<(string Volume, Type Kind), Work> _work = [];
     private readonly SortedDictionary<string, ControlNote> _told = new(StringComparer.Ordinal);
 
@@ -26,14 +25,16 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     // By volume: the writer that its NVMe host does not reach, and since when.
     private readonly Dictionary<string, (uint Node, long SinceMs)> _pathless = new(StringComparer.Ordinal);
 
+    private LinkWatch Links => field ??= new LinkWatch(_watch, options);
+
     private HostChoice Hosts => field ??= new HostChoice(_watch);
 
     private StuckHosts Stuck => field ??= new StuckHosts(_watch, options);
 
-    private LeadHandover Handover => field ??= new LeadHandover(self, _watch, _links);
+    private LeadHandover Handover => field ??= new LeadHandover(self, _watch, Links);
 
     /// <inheritdoc cref="LinkWatch.Broken"/>
-    public IReadOnlyList<NodeLink> BrokenLinks => _links.Broken;
+    public IReadOnlyList<NodeLink> BrokenLinks => Links.Broken;
 
     /// <summary>The reported notes that still apply.</summary>
     public IReadOnlyList<ControlNote> Notes => [.. _told.Values];
@@ -42,7 +43,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     public void Hear(Heartbeat beat, long nowMs)
     {
         _watch.Hear(beat, nowMs);
-        _links.Hear(beat, nowMs);
+        Links.Hear(beat, nowMs);
         Stuck.Hear(beat);
     }
 
@@ -87,7 +88,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     public ControlPlan Decide(ControlMoment moment)
     {
         _watch.Pass(moment.NowMs, moment.Voters);
-        _links.Pass(moment);
+        Links.Pass(moment);
         for (int i = 0; i < moment.State.Nodes.Count; i++)
         {
             NodeRecord node = moment.State.Nodes[i];
@@ -103,7 +104,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             _watch.Meet(leader, moment.NowMs);
         }
 
-        List<ControlNote> notes = [.. ReturnsIn(moment), .. _links.TakeNotes(moment)];
+        List<ControlNote> notes = [.. ReturnsIn(moment), .. Links.TakeNotes(moment)];
         if (!moment.Leads || !_watch.IsSteady)
         {
             _told.Clear();

@@ -8,7 +8,7 @@ namespace Ublk.ControlPlane.Control;
 /// goes on hearing. Heartbeats go only to voters, so nothing is known of a link between two other nodes. Has
 /// no clock: the caller passes monotonic milliseconds.
 /// </summary>
-internal sealed class LinkWatch(ControlOptions options)
+internal sealed class LinkWatch(NodeWatch nodes, ControlOptions options)
 {
     private readonly Dictionary<uint, (Heartbeat Beat, long AtMs)> _beats = [];
     private readonly List<NodeLink> _told = [];
@@ -149,7 +149,10 @@ internal sealed class LinkWatch(ControlOptions options)
             {
                 var link = NodeLink.Of(beat.Node, node);
                 long sinceMs = _gaps.TryGetValue(link, out Gap before) ? before.SinceMs : heardMs[node];
-                gaps[link] = new Gap(sinceMs, Math.Min(heardMs[node], atMs));
+
+                // The time in which one of its ends was away says nothing about a link.
+                long returnedMs = Math.Max(nodes.ReturnedMs(link.Low), nodes.ReturnedMs(link.High));
+                gaps[link] = new Gap(Math.Max(sinceMs, returnedMs), Math.Min(heardMs[node], atMs));
             }
         }
 

@@ -118,6 +118,9 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
     public long HeardMs(uint node) => _nodes.GetValueOrDefault(node) is { HeardMs: > Never } seen
         ? seen.HeardMs : _listedMs.GetValueOrDefault(node, _beganMs);
 
+    /// <summary>When a node was last heard here after a restart or a silence; 0 if never.</summary>
+    public long ReturnedMs(uint node) => _nodes.GetValueOrDefault(node)?.AliveSinceMs ?? 0;
+
     /// <summary>How long a node has been continuously reachable; 0 if it was never heard here.</summary>
     public long AliveMs(uint node, long nowMs)
     {

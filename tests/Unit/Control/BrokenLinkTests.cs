@@ -76,6 +76,32 @@ public sealed class BrokenLinkTests
         Assert.Empty(_nodes[1].BrokenLinks);
     }
 
+    [Theory]
+    [InlineData(2)]
+    [InlineData(3)]
+    [InlineData(4)]
+    [InlineData(5)]
+    public void AShortAbsenceBreaksNoLink(int beats)
+    {
+        foreach (uint node in _nodes.Keys)
+        {
+            _ = _dead.Add(node);
+            Pass(beats * ControlOptions.PeriodMs);
+            _dead.Clear();
+            PassWithoutBrokenLinks();
+        }
+    }
+
+    [Fact]
+    public void ANodeThatReturnsAsAnotherDiesBreaksNoLink()
+    {
+        _ = _dead.Add(2);
+        Pass(4 * ControlOptions.PeriodMs);
+        _dead.SymmetricExceptWith([1, 2]);
+        _nodes[2] = new ClusterController(2, new ControlOptions());
+        PassWithoutBrokenLinks();
+    }
+
     [Fact]
     public void ALinkIsStillBrokenAtTheFirstHeartbeatsAfterARestart()
     {
@@ -241,6 +267,15 @@ public sealed class BrokenLinkTests
 
                 CarryOut(node.Decide(new ControlMoment(_cluster.State, _voters, id == 1, _nowMs, _nowMs)));
             }
+        }
+    }
+
+    private void PassWithoutBrokenLinks()
+    {
+        for (int beat = 0; beat < 10; beat++)
+        {
+            Pass(ControlOptions.PeriodMs);
+            Assert.All(_nodes.Values, node => Assert.Empty(node.BrokenLinks));
         }
     }
 
