@@ -44,11 +44,11 @@ internal sealed partial class NodeVolumes
     }
 
     // Starts afresh with a volume that has ended here and is still this node's. True while that is undecided.
-    private async Task<bool> RetakeAsync(ServedVolume ended)
+    private async Task<bool> RetakeAsync(string id, ulong lastEpoch, bool isAbandoned)
     {
         VolumeRecord? OwnIn(ClusterState state) =>
-            state.VolumeWithId(ended.Id) is { Attachment: { } now } volume && now.Node == host.Node.Value &&
-            (ended.IsAbandoned || now.Service is not null) && Find(ended.Name) is null ? volume : null;
+            state.VolumeWithId(id) is { Attachment: { } now } volume && now.Node == host.Node.Value &&
+            (isAbandoned || now.Service is not null) && Find(volume.Name) is null ? volume : null;
 
         if (_ending.IsCancellationRequested || OwnIn(host.Metadata.State) is null ||
             OwnIn(await ReadAsync(_ending)) is not { Attachment: { } attachment } own)
@@ -56,7 +56,7 @@ internal sealed partial class NodeVolumes
             return false;
         }
 
-        if (attachment.Epoch > ended.LastEpoch)
+        if (attachment.Epoch > lastEpoch)
         {
             return !TryTake(own);
         }
@@ -88,6 +88,12 @@ internal sealed partial class NodeVolumes
             if (id != volume.Id || ended < epoch)
             {
                 Keep(ServedVolume.Resume(host, volume));
+            }
+            else if (volume.Attachment.Service is not null)
+            {
+                // A service has adopted an attachment whose end the metadata has not recorded.
+                _left[volume.Name] = RetakeAsync(volume.Id, ended, isAbandoned: false);
+                return false;
             }
 
             return true;

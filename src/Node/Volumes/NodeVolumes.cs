@@ -28,7 +28,8 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     // Why each lost volume was lost, by volume id; its device may still be in use here.
     private readonly SortedDictionary<string, string> _lost = new(StringComparer.Ordinal);
 
-    // Cleanup after an earlier daemon, for volumes that the local metadata does not assign to this node.
+    // Work that must end before a volume is served here: the cleanup after an earlier daemon, or the request
+    // for new epochs after an earlier attachment.
     private readonly Dictionary<string, Task> _left = new(StringComparer.Ordinal);
 
     private CancellationToken _ending;
@@ -388,7 +389,9 @@ internal sealed partial class NodeVolumes(VolumeServices host)
 
         // A detach may have crossed the start of a service, and then the metadata has refused it.
         await _changes.RunAsync(attachment.Name, () => Task.CompletedTask);
-        await Polling.WhileAsync(() => RetakeAsync(attachment), s_lookPause, host.Time, _ending);
+        await Polling.WhileAsync(
+            () => RetakeAsync(attachment.Id, attachment.LastEpoch, attachment.IsAbandoned),
+            s_lookPause, host.Time, _ending);
     }
 
     private void Forget(ServedVolume attachment)

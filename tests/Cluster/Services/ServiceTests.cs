@@ -1,4 +1,6 @@
+using System.Diagnostics;
 using System.Text.Json;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Xunit;
@@ -141,6 +143,29 @@ public sealed class ServiceTests
             Assert.Equal([alpha], await cluster.HoldersAsync());
         },
         hasWitness: true);
+
+    // The metadata refuses to undo the attach, because the volume follows the service by then.
+    [Fact]
+    public Task AServiceOutlivesTheFailureOfTheAttachThatItHasAdopted() => ServiceCluster.RunAsync(
+        async cluster =>
+        {
+            TestNode alpha = cluster.Alpha;
+            await alpha.CreateAsync("all", "--quorum", "3");
+            cluster.All.Network.Plug(2, isIn: false);
+            using Process attach = alpha.Spawn("volume", "attach", "all", "--nbd");
+            _ = await alpha.FindingAsync("all", "claiming-without-quorum");
+            ulong adopted = await EpochAsync();
+            await alpha.DoAsync("service", "create", "web", "--volume", "all", "--unit", "app", "--no-wait");
+            attach.Kill();
+            await Wait.UntilAsync(
+                async () => await EpochAsync() >= adopted + ClusterRules.EpochsAtOnce,
+                () => "alpha does not take the volume again");
+            cluster.All.Network.Plug(2, isIn: true);
+            Assert.Equal(alpha.Name, await cluster.RunningElsewhereAsync(cluster.Beta));
+
+            async Task<ulong> EpochAsync() => (await alpha.VolumeAsync("all"))?.GetProperty("attachment")
+                .GetProperty("epoch").GetUInt64() ?? 0;
+        });
 
     [Fact]
     public Task APausedServiceIsLeftAloneAndAFileDescribesIt() => ServiceCluster.RunAsync(async cluster =>

@@ -13,6 +13,7 @@ internal sealed class ModelVolumes(Daemon daemon)
     private readonly SerialQueue _changes = new();
     private readonly Dictionary<string, ulong> _endedEpochs = new(StringComparer.Ordinal);
     private readonly HashSet<string> _changing = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _retaking = new(StringComparer.Ordinal);
 
     public List<ModelAttachment> All { get; } = [];
 
@@ -60,11 +61,20 @@ internal sealed class ModelVolumes(Daemon daemon)
 
         foreach (VolumeRecord volume in daemon.Log.State.Volumes)
         {
-            if (volume.AttachmentOn(Node) is { } own && !_changing.Contains(volume.Name) &&
-                (own.Nonce != daemon.Nonce || AttachmentRules.IsGiven(own, new(Node), daemon.Nonce)) &&
-                Find(volume.Name) is null && volume.Epoch > _endedEpochs.GetValueOrDefault(volume.Id))
+            if (volume.AttachmentOn(Node) is not { } own || _changing.Contains(volume.Name) ||
+                (own.Nonce == daemon.Nonce && !AttachmentRules.IsGiven(own, new(Node), daemon.Nonce)) ||
+                Find(volume.Name) is not null)
+            {
+                continue;
+            }
+
+            if (volume.Epoch > _endedEpochs.GetValueOrDefault(volume.Id))
             {
                 Begin(volume, PeerAttachRequest.As(volume.Name, own)).IsKept = true;
+            }
+            else if (own.Service is not null && _retaking.Add(volume.Id))
+            {
+                daemon.World.Watch(RetakeAsync(volume.Id));
             }
         }
     }
@@ -74,6 +84,24 @@ internal sealed class ModelVolumes(Daemon daemon)
         _endedEpochs[attachment.Id] = attachment.Volume.Epoch;
         _ = All.Remove(attachment);
         daemon.Host.Services.OnDetached(attachment.Name);
+    }
+
+    // Asks for new epochs for a volume of a service, whose attachment has ended here.
+    private async Task RetakeAsync(string id)
+    {
+        await AskAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await daemon.Time.DelayAsync(200);
+        _ = _retaking.Remove(id);
+        Follow();
+
+        async Task AskAsync()
+        {
+            if ((await daemon.Log.ReadAsync()).VolumeWithId(id) is { Attachment.Service: not null } volume &&
+                volume.Attachment.Node == Node && volume.Epoch <= _endedEpochs[id])
+            {
+                _ = await daemon.Log.ExecuteAsync(AttachVolume.Keeping(volume, Node, daemon.Nonce).For(id));
+            }
+        }
     }
 
     private Task<T> InTurnAsync<T>(string volume, Func<Task<T>> change) =>
