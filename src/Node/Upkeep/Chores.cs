@@ -24,6 +24,9 @@ internal sealed class Chores(ControlOptions options)
 {
     private const long WholeForMs = 600_000;
 
+    // The former host of a released volume is not fenced, and may write for a moment when it returns.
+    private const long ReleasedWholeForMs = 60_000;
+
     // This node's clock may be the wrong one, and forgetting a failover raises the level for good.
     private const long MisdatedMs = 30_000;
 
@@ -31,7 +34,7 @@ internal sealed class Chores(ControlOptions options)
     private UpkeepFacts _facts = null!;
     private Dictionary<(uint Node, string Disk), long> _badSinceMs = [];
     private Dictionary<(string Volume, uint Node), long> _remoteSinceMs = [];
-    private Dictionary<(string Volume, ulong Version), long> _wholeAtMs = [];
+    private Dictionary<(string Volume, ulong Version), long> _wholeUntilMs = [];
 
     /// <summary>For each volume that may need work, by its ID.</summary>
     public Dictionary<string, GoalMemory> Memories { get; private set; } = new(StringComparer.Ordinal);
@@ -48,7 +51,7 @@ internal sealed class Chores(ControlOptions options)
         _remoteSinceMs = Since(
             facts.State.Volumes.Where(ReplicaUpkeep.WantsLocal).Select(one => (one.Id, one.Attachment!.Node)),
             _remoteSinceMs);
-        _wholeAtMs = _wholeAtMs.Where(one => facts.NowMs - one.Value < WholeForMs).ToDictionary();
+        _wholeUntilMs = _wholeUntilMs.Where(one => facts.NowMs < one.Value).ToDictionary();
         HashSet<string> busy = [.. steps.Select(one => one.Step.Volume)];
         Memories = facts.State.Volumes
             .Where(volume => busy.Contains(volume.Id) || (facts.Leads && MayNeedWork(volume)) ||
@@ -191,7 +194,7 @@ internal sealed class Chores(ControlOptions options)
 
     private bool MayNeedWork(VolumeRecord volume) =>
         volume.IsChanging || volume is { Standing: VolumeStanding.Deleting } or { Restore.Problem: null } ||
-        (volume.Attachment?.IsTemporary ?? !_wholeAtMs.ContainsKey((volume.Id, volume.Version))) ||
+        (volume.Attachment?.IsTemporary ?? !_wholeUntilMs.ContainsKey((volume.Id, volume.Version))) ||
         volume.Replicas.Any(replica => !volume.IsWanted(replica.Id) || IsLost(replica)) ||
         ReplicaUpkeep.DiffersFromPolicies(_facts.State, volume, IsSettled(volume)) || IsScrubDue(volume) ||
         HasMisdatedFailover(volume);
@@ -230,7 +233,8 @@ internal sealed class Chores(ControlOptions options)
         DetachedLag? lag = volume.Attachment is null ? observed.LagOf(volume) : null;
         if (lag is { IsWhole: true })
         {
-            _wholeAtMs[(volume.Id, volume.Version)] = _facts.NowMs;
+            _wholeUntilMs[(volume.Id, volume.Version)] =
+                _facts.NowMs + (volume.Released is null ? WholeForMs : ReleasedWholeForMs);
             _backoff.Forget(JobRecord.CatchUp(volume).Title);
         }
 
