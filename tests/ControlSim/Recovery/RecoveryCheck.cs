@@ -18,6 +18,9 @@ internal sealed class RecoveryCheck(World world) : Check
     /// </summary>
     public int Forgettable { get; private set; }
 
+    public static bool HasForgottenWriter(Cluster cluster, VolumeRecord volume) =>
+        volume.Replicas.Any(one => cluster.Find(volume, one)?.Position.Epoch > volume.Epoch);
+
     /// <summary>The metadata is about to be recovered with this state.</summary>
     public void GuardRestoresIn(ClusterState old) =>
         _guarded.UnionWith(old.Volumes.Where(one => one.Restore is not null).Select(one => one.Id));
@@ -81,7 +84,7 @@ internal sealed class RecoveryCheck(World world) : Check
     public override Task RemedyAsync(Step step) => Task.WhenAll(
         from volume in step.State.Volumes
         where volume is { Attachment: null, Unavailability: null, Standing: VolumeStanding.Ready } &&
-            volume.Replicas.Any(one => step.Cluster.Find(volume, one)?.Position.Epoch > volume.Epoch)
+            HasForgottenWriter(step.Cluster, volume)
         let own = new Step(step.Cluster, step.Random.Next()) { Volume = volume }
         select VolumeVerbs.AttachAsync(own, volume.Name, takesOver: false));
 
