@@ -42,6 +42,23 @@ internal static class ListenPorts
         }
     }
 
+    /// <summary>Waits for a start that binds a port, which may have been taken since the check.</summary>
+    /// <exception cref="CommandException">The port cannot be bound.</exception>
+    public static async Task<T> BoundAsync<T>(IPEndPoint place, Task<T> start)
+    {
+        try
+        {
+            return await start;
+        }
+        catch (SocketException failure)
+        {
+            throw Refusal(place, failure, "stop the process that uses the port, and restart the daemon");
+        }
+    }
+
+    private static CommandException Refusal(IPEndPoint place, SocketException failure, string advice) =>
+        new(PublicListener.CodeOf(failure), $"cannot listen at {place}: {failure.Message}", advice);
+
     private static void Require(IPEndPoint place, string advice)
     {
         using var socket = new Socket(place.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
@@ -51,8 +68,7 @@ internal static class ListenPorts
         }
         catch (SocketException failure)
         {
-            throw new CommandException(
-                PublicListener.CodeOf(failure), $"cannot listen at {place}: {failure.Message}", advice);
+            throw Refusal(place, failure, advice);
         }
     }
 }

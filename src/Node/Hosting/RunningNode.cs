@@ -336,13 +336,14 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         string address = directory.Identity!.Address;
         string current = peers.Addresses.Of(directory.Identity.Node, address).Address;
         MakeCluster? first = directory.ReadBeginning();
-        ClusterMetadata metadata = await ClusterMetadata.StartAsync(
+        IPEndPoint listen = ListenPorts.At(settings.Listen, NodePorts.Log(current));
+        ClusterMetadata metadata = await ListenPorts.BoundAsync(listen, ClusterMetadata.StartAsync(
             new ClusterMetadataOptions
             {
                 Directory = directory.MetadataPath,
                 Address = address,
                 Addresses = peers.Addresses,
-                ListenLog = ListenPorts.At(settings.Listen, NodePorts.Log(current)),
+                ListenLog = listen,
                 Tls = credentials.Tls,
                 KeepLevel = directory.KeepLevel,
                 IsFirst = first is not null,
@@ -350,7 +351,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
                 Time = time,
                 Logger = log,
             },
-            peers, CancellationToken.None);
+            peers, CancellationToken.None));
         if (first is not null)
         {
             await FoundAsync(metadata, first);
