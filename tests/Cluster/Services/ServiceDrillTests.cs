@@ -57,15 +57,17 @@ public sealed class ServiceDrillTests
         Assert.Contains("no other node has taken service web over", $"{outcome.Json.GetProperty("reasons")}");
     });
 
-    [Fact]
+    // The second unit runs and gets the address, but nothing listens at the port of its check.
+    [Theory]
+    [InlineData("ExecStartPre=false")]
+    [InlineData("ExecStart=\nExecStart=sleep 1d")]
     [Trait("Kind", "Long")]
-    public Task AServiceThatStaysDownFailsTheDrill() => ServiceCluster.RunAsync(async cluster =>
+    public Task AServiceThatStaysDownFailsTheDrill(string lines) => ServiceCluster.RunAsync(async cluster =>
     {
         await cluster.CreateAsync(cluster.Gamma);
         await cluster.SettleAsync();
         await cluster.Drills.UntilReadyAsync();
-        await Task.WhenAll(
-            cluster.All.Nodes.Select(node => File.WriteAllTextAsync(cluster[node].Broken, "")));
+        await Task.WhenAll(cluster.All.Nodes.Select(node => cluster[node].ChangeUnitAsync(lines)));
         Outcome outcome = await cluster.Drills.AskAsync([.. s_move, "--max-resync", "10s", "--json"]);
         Assert.Equal("fail", DrillCluster.VerdictOf(outcome.Json));
         Assert.Contains("service web does not answer any more", $"{outcome.Json.GetProperty("reasons")}");
