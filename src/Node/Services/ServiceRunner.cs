@@ -25,6 +25,9 @@ internal sealed class ServiceRunner(string name, ClusterAccess cluster, IService
     // A service that leaves in any case waits no longer for a unit that has no limit of its own.
     private static readonly TimeSpan s_forcedLimit = TimeSpan.FromSeconds(90);
 
+    // A unit that has lost a volume may hang in its stop, for which PostgreSQL's unit allows an hour.
+    private static readonly TimeSpan s_killPause = TimeSpan.FromSeconds(20);
+
     // The work that runs or has run last. Its result changes this object, and so is applied by a step.
     private Task<Action>? _work;
     private CancellationTokenSource? _over;
@@ -289,7 +292,17 @@ internal sealed class ServiceRunner(string name, ClusterAccess cluster, IService
 
     private async Task<Action> StopAsync(CancellationToken over)
     {
-        string? problem = await manager.StopAsync(name, over);
+        Task<string?> stopped = manager.StopAsync(name, over);
+        while (!stopped.IsCompleted)
+        {
+            await stopped.WaitAtMostAsync(s_killPause, cluster.Time, CancellationToken.None);
+            if (!stopped.IsCompleted && manager.StartOf(name) is { HasVolumes: false })
+            {
+                await manager.KillAsync(name);
+            }
+        }
+
+        string? problem = await stopped;
         return () =>
         {
             (_startedFor, _troubledAt, _fitness) = (null, null, null);

@@ -12,6 +12,8 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
 {
     public const int Port = 5432;
 
+    private const string AfterDaemon = "qublk-after-daemon.target";
+
     // The manager refuses to run unless it finds the control groups, and the sign of a system manager.
     private const string Boot = """
         echo $$ >"$GROUP/cgroup.procs"
@@ -63,6 +65,9 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
 
         // The node's daemon runs outside of this manager. This unit only takes its place in the order.
         await File.WriteAllTextAsync(Path.Combine(Units, "qublk.service"), "[Service]\nExecStart=sleep 1d\n");
+        File.Copy(
+            Path.Combine(Checkout.Root, "deploy", "systemd", AfterDaemon), Path.Combine(Units, AfterDaemon),
+            overwrite: true);
         string systemctl = Path.Combine(Home, "systemctl");
         await File.WriteAllTextAsync(systemctl, $"""
             #!/bin/sh

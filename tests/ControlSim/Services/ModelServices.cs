@@ -19,6 +19,9 @@ internal sealed class ModelServices(Host host) : IServiceManager
     /// <summary>Whether a shell keeps its filesystems from being unmounted.</summary>
     public bool HasBusyMount { get; set; }
 
+    /// <summary>Whether the stop of a running unit waits, as for a database's last checkpoint.</summary>
+    public bool HasSlowStop { get; set; }
+
     public bool IsShuttingDown { get; set; }
 
     public IEnumerable<string> Installed => _installed;
@@ -81,7 +84,13 @@ internal sealed class ModelServices(Host host) : IServiceManager
     public async Task<string?> StopAsync(string service, CancellationToken over)
     {
         ModelStart start = Starts[service];
-        await WorkAsync(over);
+        start.Hangs |= start is { IsRunning: true, HasVolumes: false } && World.Random.OneIn(2);
+        do
+        {
+            await WorkAsync(over);
+        }
+        while (start.Hangs || (HasSlowStop && start.IsRunning));
+
         (start.IsRunning, start.AddressEndsMs) = (false, 0);
         if (HasBusyMount && start.HasVolumes)
         {
@@ -90,6 +99,14 @@ internal sealed class ModelServices(Host host) : IServiceManager
 
         _ = Starts.Remove(service);
         return null;
+    }
+
+    public Task KillAsync(string service)
+    {
+        ModelStart start = Starts[service];
+        World.Check<ServiceCheck>().OnKilling(host, start);
+        (start.IsRunning, start.Hangs) = (false, false);
+        return Task.CompletedTask;
     }
 
     public Task<ServiceTrouble?> CheckAsync(ServiceRecord service, CancellationToken over) => Task.FromResult(
@@ -118,6 +135,9 @@ internal sealed class ModelStart(ServiceRecord service)
     public bool HasVolumes { get; set; } = true;
 
     public bool IsRunning { get; set; }
+
+    /// <summary>Whether its stop ends only with a kill, because it has lost a volume.</summary>
+    public bool Hangs { get; set; }
 
     /// <summary>0 if it has not had the address.</summary>
     public long AddressEndsMs { get; set; }

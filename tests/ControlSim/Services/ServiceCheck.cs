@@ -7,9 +7,10 @@ namespace Ublk.ControlSim;
 internal sealed class ServiceCheck(World world) : Check
 {
     private const string Evicted = "service moved after a failure", Refused = "departure called off";
+    private const string Killed = "hung unit killed";
 
     /// <summary>What some histories must reach.</summary>
-    public static string[] Paths { get; } = [Evicted, Refused];
+    public static string[] Paths { get; } = [Evicted, Refused, Killed];
 
     public void OnPrepared(Host host, PeerFilesystemRequest request)
     {
@@ -27,6 +28,19 @@ internal sealed class ServiceCheck(World world) : Check
             one => host.Daemon!.Volumes.Find(one.Volume) is not { IsServed: true }))
         {
             world.Fail("starts without its volumes", $"service {service.Name} on {host.Name}");
+        }
+    }
+
+    public void OnKilling(Host host, ModelStart start)
+    {
+        if (start.HasVolumes)
+        {
+            world.Fail("kills a unit that has its volumes", $"service {start.Service.Name} on {host.Name}");
+        }
+
+        if (start.Hangs)
+        {
+            _ = world.Reached.Add(Killed);
         }
     }
 

@@ -23,6 +23,9 @@ internal static class ServiceVerbs
     private static readonly Fault s_busyMount =
         Fault.Switch("use a mount", (disk, isOn) => disk.Host.Services.HasBusyMount = isOn);
 
+    private static readonly Fault s_slowStop =
+        Fault.Switch("slow a stop", (disk, isOn) => disk.Host.Services.HasSlowStop = isOn);
+
     public static Verb[] All { get; } =
     [
         new("service create", 1, CreateAsync),
@@ -44,6 +47,8 @@ internal static class ServiceVerbs
         new("a shell stays in the mount", 2,
             step => Task.WhenAll(
                 StrikeHostAsync(step, s_busyMount), step.Random.OneIn(3) ? SetAsync(step) : MoveAsync(step))),
+        new("a service is slow to stop", 1,
+            step => Task.WhenAll(StrikeHostAsync(step, s_slowStop, mostMs: 45_000), MoveAsync(step))),
     ];
 
     public static Fault[] Faults { get; } =
@@ -95,6 +100,6 @@ internal static class ServiceVerbs
             service.Definition with { Check = $"tcp:{step.Random.Next(1, 99)}" });
     }
 
-    private static Task StrikeHostAsync(Step step, Fault fault) => fault.RunCountedAsync(
-        step.Cluster.HostOf(Any(step).HostIn(step.State) ?? step.Node.Id).Disks[0], step.Random.Next(15_000));
+    private static Task StrikeHostAsync(Step step, Fault fault, int mostMs = 15_000) => fault.RunCountedAsync(
+        step.Cluster.HostOf(Any(step).HostIn(step.State) ?? step.Node.Id).Disks[0], step.Random.Next(mostMs));
 }

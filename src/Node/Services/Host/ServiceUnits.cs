@@ -10,8 +10,8 @@ namespace Ublk.Node.Services.Host;
 /// </summary>
 internal sealed class ServiceUnits(string name, ServiceDefinition service, string runDirectory)
 {
-    private const string StopsAtShutdown =
-        "DefaultDependencies=no\nConflicts=shutdown.target\nBefore=shutdown.target";
+    /// <summary>The unit of deploy/systemd that orders services after the daemon.</summary>
+    public const string AfterDaemon = "qublk-after-daemon.target";
 
     public string Target => $"qublk-service@{name}.target";
 
@@ -24,18 +24,6 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
     /// <summary>The units that are active while the service runs.</summary>
     public string[] Running => [.. Mounts, .. service.Units, .. Address];
 
-    private string AfterDaemon => $"qublk-after-daemon@{name}.target";
-
-    // systemd starts no unit while a unit that is ordered directly after it stops. But a stop of the service
-    // needs its volumes, and so the next daemon. This target stops only when that stop has ended.
-    private string AfterDaemonText => $"""
-        Description=qublk: keeps the daemon running until service {name} has stopped at a shutdown
-        After=qublk.service
-        {StopsAtShutdown}
-        StopWhenUnneeded=yes
-
-        """;
-
     private IEnumerable<ServiceVolume> Mounted => service.Volumes.Where(one => one.Mount is not null);
 
     private ServiceFiles Files => new(runDirectory, name);
@@ -47,11 +35,12 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
         yield return (Target, header + $"""
             Description=qublk: service {name} on this host, with {string.Join(' ', service.Volumes)}
             {Needs(AfterDaemon)}
-            {StopsAtShutdown}
+            DefaultDependencies=no
+            Conflicts=shutdown.target
+            Before=shutdown.target
             AssertPathExists={Literal(Files.Started)}
 
             """);
-        yield return (AfterDaemon, header + AfterDaemonText);
         foreach (ServiceVolume volume in Mounted)
         {
             string device = new DeviceRecords(runDirectory).LinkOf(volume.Volume);

@@ -28,9 +28,6 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
     private static readonly TimeSpan s_connectLimit = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan s_probeLimit = TimeSpan.FromSeconds(1);
 
-    // A unit that has lost a volume may hang in its stop, for which PostgreSQL's unit allows an hour.
-    private static readonly TimeSpan s_killPause = TimeSpan.FromSeconds(20);
-
     private readonly Systemctl _systemd = new(time);
     private readonly ConcurrentDictionary<string, ServiceFiles> _files = new(StringComparer.Ordinal);
 
@@ -57,6 +54,10 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
 
     public Task<string?> StopAsync(string service, CancellationToken over) =>
         ProblemOfAsync(StopUnitsAsync(service, over));
+
+    public Task KillAsync(string service) => _systemd.RunAsync(
+        ["systemctl", "kill", "--signal=KILL", "--", .. FilesOf(service).Installed.Read()?.Units ?? []],
+        Systemctl.Limit);
 
     public async Task<ServiceTrouble?> CheckAsync(ServiceRecord service, CancellationToken over)
     {
@@ -110,6 +111,7 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
 
     private static string? UnfitnessOf(UnitFacts unit, bool isCheck, bool mayRun) => unit switch
     {
+        { Name: ServiceUnits.AfterDaemon, LoadState: "loaded" } => null,
         { LoadState: "not-found" } => $"lacks the unit {unit.Name}",
         { LoadState: not "loaded" } => $"cannot load the unit {unit.Name}, which is {unit.LoadState}",
         _ when isCheck => unit.EndsAtOnce ? null
@@ -134,10 +136,9 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         // A service that is in place may be adopted while it runs.
         bool mayRun = service.Volumes.All(Mounts.IsInPlace) || StartOf(request.Service) is not null;
 
-        // With the target, systemd must answer even for a service that has no units.
-        UnitFacts[] units = await _systemd.ShowAsync(
-            [.. service.AllUnits(), UnitsOf(request.Service, service).Target], default);
-        return units[..^1].Select(unit => UnfitnessOf(unit, unit.Name == service.CheckUnit(), mayRun))
+        UnitFacts[] units =
+            await _systemd.ShowAsync([.. service.AllUnits(), ServiceUnits.AfterDaemon], default);
+        return units.Select(unit => UnfitnessOf(unit, unit.Name == service.CheckUnit(), mayRun))
             .OfType<string>().FirstOrDefault() ?? await UnfitnessOfAddressAsync(request);
     }
 
@@ -230,18 +231,7 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         ServiceUnits units = UnitsOf(service, definition);
 
         // The target's stop ends last, also if the stop of another unit has failed.
-        Task stopped = _systemd.OrderAsync("stop", [units.Target], over);
-        while (!stopped.IsCompleted)
-        {
-            await stopped.WaitAtMostAsync(s_killPause, time, CancellationToken.None);
-            if (!stopped.IsCompleted && !files.Start!.HasVolumes)
-            {
-                _ = await _systemd.RunAsync(
-                    ["systemctl", "kill", "--signal=KILL", "--", .. definition.Units], Systemctl.Limit, over);
-            }
-        }
-
-        await stopped;
+        await _systemd.OrderAsync("stop", [units.Target], over);
         bool hasVolumes = files.Start!.HasVolumes;
         if (!hasVolumes)
         {
