@@ -68,12 +68,12 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         bool isBack = seen.Beat?.Nonce != beat.Nonce || nowMs - seen.DirectMs >= options.SilenceMs;
         seen.AliveSinceMs = isBack ? nowMs : seen.AliveSinceMs;
         seen.DirectMs = nowMs;
-        seen.HeardMs = nowMs;
+        seen.ReturnedMs = seen.Beat?.Nonce != beat.Nonce ? nowMs : seen.ReturnedMs;
         seen.Beat = beat;
+        NoteHeard(seen, nowMs);
         foreach (HeardNode other in beat.Heard)
         {
-            Seen heard = Of(other.Node);
-            heard.HeardMs = Math.Max(heard.HeardMs, nowMs - Math.Max(0, other.AgeMs));
+            NoteHeard(Of(other.Node), nowMs - Math.Max(0, other.AgeMs));
         }
     }
 
@@ -118,8 +118,8 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
     public long HeardMs(uint node) => _nodes.GetValueOrDefault(node) is { HeardMs: > Never } seen
         ? seen.HeardMs : _listedMs.GetValueOrDefault(node, _beganMs);
 
-    /// <summary>When a node was last heard here after a restart or a silence; 0 if never.</summary>
-    public long ReturnedMs(uint node) => _nodes.GetValueOrDefault(node)?.AliveSinceMs ?? 0;
+    /// <summary>When a node has last returned from a restart, or from a time in which none heard it.</summary>
+    public long ReturnedMs(uint node) => _nodes.GetValueOrDefault(node)?.ReturnedMs ?? 0;
 
     /// <summary>How long a node has been continuously reachable; 0 if it was never heard here.</summary>
     public long AliveMs(uint node, long nowMs)
@@ -201,6 +201,12 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         return heard >= QuorumRule.MajorityOf(_voters.Count);
     }
 
+    private void NoteHeard(Seen seen, long atMs)
+    {
+        seen.ReturnedMs = atMs - seen.HeardMs >= options.SilenceMs ? atMs : seen.ReturnedMs;
+        seen.HeardMs = Math.Max(seen.HeardMs, atMs);
+    }
+
     private Seen Of(uint node)
     {
         if (!_nodes.TryGetValue(node, out Seen? seen))
@@ -223,5 +229,7 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         public long HeardMs { get; set; } = Never;
 
         public long AliveSinceMs { get; set; }
+
+        public long ReturnedMs { get; set; }
     }
 }

@@ -103,6 +103,21 @@ public sealed class BrokenLinkTests
     }
 
     [Fact]
+    public void LostHeartbeatsHideNoOtherLink()
+    {
+        _ = _broken.Add(new(2, 4));
+        for (int round = 0; round < 10; round++)
+        {
+            _ = _broken.Add(new(1, 4));
+            Pass(2 * ControlOptions.PeriodMs);
+            _ = _broken.Remove(new(1, 4));
+            Pass(ControlOptions.PeriodMs);
+        }
+
+        Assert.Contains("nodes b and d", Assert.Single(_notes).Text);
+    }
+
+    [Fact]
     public void ALinkIsStillBrokenAtTheFirstHeartbeatsAfterARestart()
     {
         _ = _broken.Add(new(2, 3));
