@@ -295,8 +295,9 @@ internal sealed class ServiceRunner(string name, ClusterAccess cluster, IService
         Task<string?> stopped = manager.StopAsync(name, over);
         while (!stopped.IsCompleted)
         {
+            bool hasLost = manager.StartOf(name) is { HasVolumes: false };
             await stopped.WaitAtMostAsync(s_killPause, cluster.Time, CancellationToken.None);
-            if (!stopped.IsCompleted && manager.StartOf(name) is { HasVolumes: false })
+            if (hasLost && !stopped.IsCompleted)
             {
                 await manager.KillAsync(name);
             }

@@ -294,7 +294,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
         await _local.ReleaseAsync(_frontends.LeaveAsync(), isLeft: true);
     }
 
-    /// <summary>Frees the remaining resources after the end; payload memory is already freed.</summary>
+    /// <summary>Frees the remaining resources after the end.</summary>
     public void Dispose() => _ending.Dispose();
 
     /// <summary>Continues as one of the two nodes of a sharing, after a restart of the daemon.</summary>

@@ -97,7 +97,8 @@ internal sealed class VolumeRunDirectory(string root)
     /// host does not have the volume.
     /// </summary>
     public string? AttachmentTagOf(string volume) => !File.Exists(ServerPath(volume)) ? null
-        : $"{volume}:{DeviceRecords.SequenceOf(LinkedDeviceOf(volume) ?? "none")}";
+        : $"{volume}:{WholeFile.Read(FirstEpochPath(volume))}:" +
+            DeviceRecords.SequenceOf(LinkedDeviceOf(volume) ?? "none");
 
     /// <summary>The path to which a volume's link leads; null if there is no link.</summary>
     public string? LinkedDeviceOf(string volume) => new FileInfo(LinkOf(volume)).LinkTarget;
@@ -152,6 +153,11 @@ internal sealed class VolumeRunDirectory(string root)
         try
         {
             Create();
+            if (!File.Exists(ServerPath(volume)))
+            {
+                WholeFile.Write(FirstEpochPath(volume), life.Epoch.ToString(CultureInfo.InvariantCulture));
+            }
+
             WholeFile.Write(ServerPath(volume),
                 string.Create(CultureInfo.InvariantCulture, $"{life.Nonce} {life.Epoch}"));
         }
@@ -168,6 +174,7 @@ internal sealed class VolumeRunDirectory(string root)
         if (Directory.Exists(_path))
         {
             File.Delete(ServerPath(volume));
+            File.Delete(FirstEpochPath(volume));
             File.Delete(ExclusionPath(volume));
             ForgetStandby(volume);
         }
@@ -254,6 +261,8 @@ internal sealed class VolumeRunDirectory(string root)
     private string FrozenPath(string volume) => Path.Combine(_path, $"{volume}.frozen");
 
     private string ServerPath(string volume) => Path.Combine(_path, $"{volume}.server");
+
+    private string FirstEpochPath(string volume) => Path.Combine(_path, $"{volume}.first-epoch");
 
     private string StandbyPath(string volume) => Path.Combine(_path, $"{volume}.standby");
 

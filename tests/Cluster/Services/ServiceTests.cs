@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Text.Json;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Volumes;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Xunit;
@@ -96,6 +97,35 @@ public sealed class ServiceTests
                 async () => !await cluster[cluster.Alpha].IsActiveAsync("app"), () => "alpha goes on");
             cluster.All.Network.Plug(0, isIn: true);
             await cluster.SettleAsync();
+        },
+        hasWitness: true);
+
+    // No other node can take the service, so its volumes return while a part of its unit still hangs.
+    [Fact]
+    public Task AHungUnitIsKilledAlthoughItsVolumesReturn() => ServiceCluster.RunAsync(
+        async cluster =>
+        {
+            TestSystemd systemd = cluster[cluster.Alpha];
+            await systemd.AddUnitAsync("part.service", """
+                [Unit]
+                PartOf=app.service
+                After=app.service
+                [Service]
+                ExecStart=sleep 1d
+                ExecStop=sleep 1d
+                TimeoutStopSec=infinity
+                """);
+            await systemd.ChangeUnitAsync("[Unit]\nWants=part.service");
+            await cluster.CreateAsync(cluster.Alpha);
+            await cluster.Alpha.DoAsync("node", "cordon", "beta");
+            var run = new VolumeRunDirectory(cluster.Alpha.Run);
+            string? lost = run.AttachmentTagOf("data");
+            cluster.All.Network.Plug(0, isIn: false);
+            await Wait.UntilAsync(async () => !await systemd.IsActiveAsync("part"), () => "alpha goes on");
+            cluster.All.Network.Plug(0, isIn: true);
+            await Wait.UntilAsync(() => systemd.IsActiveAsync("part"), () => "the part still hangs");
+            Assert.Equal(cluster.Alpha, await cluster.NextHostAsync(cluster.Beta));
+            Assert.NotEqual(lost, run.AttachmentTagOf("data"), StringComparer.Ordinal);
         },
         hasWitness: true);
 

@@ -55,8 +55,8 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
         _ = Directory.CreateDirectory(_group);
         _ = Directory.CreateDirectory(Units);
         await File.AppendAllTextAsync(Path.Combine(Home, "starts"), "");
-        await File.WriteAllTextAsync(Path.Combine(Units, "basic.target"), "[Unit]\n");
-        await File.WriteAllTextAsync(Path.Combine(Units, "app.service"), $"""
+        await AddUnitAsync("basic.target", "[Unit]\n");
+        await AddUnitAsync("app.service", $"""
             [Service]
             ExecStartPre=sh -c 'date +%%s%%3N >>{Home}/starts; test ! -e {Broken}'
             ExecStart=nbdkit --foreground --port {Port} null
@@ -64,10 +64,9 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
             """);
 
         // The node's daemon runs outside of this manager. This unit only takes its place in the order.
-        await File.WriteAllTextAsync(Path.Combine(Units, "qublk.service"), "[Service]\nExecStart=sleep 1d\n");
-        File.Copy(
-            Path.Combine(Checkout.Root, "deploy", "systemd", AfterDaemon), Path.Combine(Units, AfterDaemon),
-            overwrite: true);
+        await AddUnitAsync("qublk.service", "[Service]\nExecStart=sleep 1d\n");
+        await AddUnitAsync(
+            AfterDaemon, await File.ReadAllTextAsync($"{Checkout.Root}/deploy/systemd/{AfterDaemon}"));
         string systemctl = Path.Combine(Home, "systemctl");
         await File.WriteAllTextAsync(systemctl, $"""
             #!/bin/sh
@@ -85,6 +84,9 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
         }.Start();
         await Wait.UntilAsync(() => IsActiveAsync("basic.target"), () => "systemd does not start");
     }
+
+    public Task AddUnitAsync(string name, string text) =>
+        File.WriteAllTextAsync(Path.Combine(Units, name), text);
 
     /// <summary>Replaces the lines that are added to the unit.</summary>
     public async Task ChangeUnitAsync(string lines)

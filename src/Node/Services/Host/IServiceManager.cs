@@ -43,7 +43,7 @@ internal interface IServiceManager
     /// <summary>Stops it in order. It counts as started until that has succeeded.</summary>
     Task<string?> StopAsync(string service, CancellationToken over);
 
-    /// <summary>Kills the processes of the operator's units, during a stop.</summary>
+    /// <summary>Kills the processes of the operator's units and of their parts, during a stop.</summary>
     Task KillAsync(string service);
 
     Task<ServiceTrouble?> CheckAsync(ServiceRecord service, CancellationToken over);

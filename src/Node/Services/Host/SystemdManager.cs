@@ -55,9 +55,19 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
     public Task<string?> StopAsync(string service, CancellationToken over) =>
         ProblemOfAsync(StopUnitsAsync(service, over));
 
-    public Task KillAsync(string service) => _systemd.RunAsync(
-        ["systemctl", "kill", "--signal=KILL", "--", .. FilesOf(service).Installed.Read()?.Units ?? []],
-        Systemctl.Limit);
+    public async Task KillAsync(string service)
+    {
+        if (FilesOf(service).Installed.Read()?.Units is not [_, ..] units)
+        {
+            return;
+        }
+
+        ChildResult shown = await _systemd.RunAsync(
+            ["systemctl", "show", "--property=ConsistsOf", "--value", "--", .. units], Systemctl.Limit);
+        string[] parts = shown.Output.Split([' ', '\n'], StringSplitOptions.RemoveEmptyEntries);
+        _ = await _systemd.RunAsync(
+            ["systemctl", "kill", "--signal=KILL", "--", .. units, .. parts], Systemctl.Limit);
+    }
 
     public async Task<ServiceTrouble?> CheckAsync(ServiceRecord service, CancellationToken over)
     {
