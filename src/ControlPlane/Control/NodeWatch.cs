@@ -118,7 +118,7 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
     public long HeardMs(uint node) => _nodes.GetValueOrDefault(node) is { HeardMs: > Never } seen
         ? seen.HeardMs : _listedMs.GetValueOrDefault(node, _beganMs);
 
-    /// <summary>When a node has last returned from a restart, or from a time in which none heard it.</summary>
+    /// <summary>When a node last returned from a restart, or from a time in which none heard it.</summary>
     public long ReturnedMs(uint node) => _nodes.GetValueOrDefault(node)?.ReturnedMs ?? 0;
 
     /// <summary>How long a node has been continuously reachable; 0 if it was never heard here.</summary>
