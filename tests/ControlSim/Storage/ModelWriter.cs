@@ -150,8 +150,10 @@ internal sealed class ModelWriter(ModelAttachment attachment, ulong epoch)
         }
 
         bool IsAwaited(uint replica) => IsPresent(replica) || AgeOf(replica) < SilenceMs;
-        if (Stage != PrimaryStage.Ended &&
-            !(HasQuorum(InForce, IsAwaited) && HasQuorum(Volume.Configuration, IsAwaited)) &&
+        bool lacksQuorum = !HasQuorum(InForce, IsAwaited) || !HasQuorum(Volume.Configuration, IsAwaited) ||
+            (Stage == PrimaryStage.Claiming &&
+                WriterNeeds.ShortageOfAll(Volume, one => IsAwaited(one.Id)) is not null);
+        if (Stage != PrimaryStage.Ended && lacksQuorum &&
             WriterNeeds.CanExcludeOthers(Volume, one => IsWhole(one.Id)))
         {
             Stage = PrimaryStage.Failed;
