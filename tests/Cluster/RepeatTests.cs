@@ -195,7 +195,8 @@ public sealed class RepeatTests
         Note(line);
         Outcome[] first = await Task.WhenAll(
             new[] { one, other }.OfType<TestNode>().Select(node => node.TypeAsync($"{line} --json", input)));
-        Assert.True(first.Any(OwnProcess.Changed) == isNeeded, $"{line}: {first[0].Text}");
+        bool[] changed = Array.ConvertAll(first, OwnProcess.Changed);
+        Assert.True(changed.Contains(true) == isNeeded, $"{line}: {first[0].Text}");
         Outcome again = await one.TypeAsync($"{line} --json", input);
         Assert.False(again.Changed(), $"{line}: {again.Text}");
     }

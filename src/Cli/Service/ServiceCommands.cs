@@ -71,21 +71,28 @@ internal sealed class ServiceCommands(CompletionNames names)
         };
         options.AddTo(create, names, needsVolume: true).Add(node);
         create.Add(Idempotency.IfNotExists);
-        return create.Changes(async session =>
-        {
-            ServiceRequest request = ServiceOptions.RequestOf(
-                session.Value(name), options.Read(session, null), session.Value(node));
-            ServiceView? known =
-                session.Value(Idempotency.IfNotExists) ? await FindAsync(session, request.Name) : null;
-            if (known is not null)
-            {
-                Idempotency.RequireSame($"service {known.Name}", ServiceOptions.DifferencesOf(known, request),
-                    "see 'qublk service set --help'");
-            }
+        return create.Changes(session => CreateAsync(session, ServiceOptions.RequestOf(
+            session.Value(name), options.Read(session, null), session.Value(node))));
+    }
 
-            return await AnswerAsync(session, known is null,
-                known ?? await session.Cluster.CallAsync(ServiceApi.CreateService, request, session.Ended));
-        });
+    private static async Task<int> CreateAsync(AdminSession session, ServiceRequest request)
+    {
+        ServiceView service;
+        bool isNew = true;
+        try
+        {
+            service = await session.Cluster.CallAsync(ServiceApi.CreateService, request, session.Ended);
+        }
+        catch (CommandException refused) when (
+            refused.Reason == Reasons.Exists && session.Value(Idempotency.IfNotExists))
+        {
+            isNew = false;
+            service = await session.Cluster.CallAsync(ServiceApi.Service.For(request.Name), session.Ended);
+            Idempotency.RequireSame($"service {service.Name}", ServiceOptions.DifferencesOf(service, request),
+                "see 'qublk service set --help'");
+        }
+
+        return await AnswerAsync(session, isNew, service);
     }
 
     private static Command List() => new Command("list", "List all services").Runs(

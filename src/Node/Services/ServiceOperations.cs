@@ -122,13 +122,20 @@ internal sealed class ServiceOperations(ClusterAccess cluster)
         await cluster.NeedLevelAsync(state, ClusterRules.PauseLevel, default);
         var define = new DefineService(request.Name, Version: 0, ServiceRequest.Plain(request));
         RequireAccepted(state, define);
-        await new ServiceStarter(cluster, request.Name, define.Definition).RunAsync(
-            request.Node,
-            async () =>
+        if (!await new ServiceStarter(cluster, request.Name, define.Definition)
+            .TryStartAsync(state, request.Node, CommitAsync))
+        {
+            throw new CommandException(ExitCode.Busy, $"service {request.Name} already exists")
             {
-                CommandAnswer defined = await cluster.ExecuteAsync(define, default);
-                _ = await cluster.ExecuteAsync(new StartService(request.Name, defined.Revision), default);
-            });
+                Reason = Reasons.Exists,
+            };
+        }
+
+        async Task CommitAsync()
+        {
+            CommandAnswer defined = await cluster.ExecuteAsync(define, default);
+            _ = await cluster.ExecuteAsync(new StartService(request.Name, defined.Revision), default);
+        }
     }
 
     private async Task StartAsync(string name, string? node)
@@ -137,8 +144,11 @@ internal sealed class ServiceOperations(ClusterAccess cluster)
         ServiceRecord service = ServiceIn(state, name);
         if (service.HostIn(state) is not { } host)
         {
-            await new ServiceStarter(cluster, name, service.Definition).RunAsync(
-                node, () => cluster.ExecuteAsync(new StartService(name, service.Version), default));
+            if (!await new ServiceStarter(cluster, name, service.Definition).TryStartAsync(
+                state, node, () => cluster.ExecuteAsync(new StartService(name, service.Version), default)))
+            {
+                await StartAsync(name, node);
+            }
         }
         else if (node is not null && NodeIn(state, node).Id != host)
         {

@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
+using Ublk.Uring;
 using static Ublk.Node.Operations.ClusterAccess;
 
 namespace Ublk.Node.Services;
@@ -12,9 +13,44 @@ namespace Ublk.Node.Services;
 /// </summary>
 internal sealed class ServiceStarter(ClusterAccess cluster, string name, ServiceDefinition service)
 {
+    private static readonly TimeSpan s_rivalPause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_rivalLimit = TimeSpan.FromSeconds(10);
+
+    /// <param name="before">The state in which the service had no host.</param>
     /// <param name="wanted">The name of the host; null to choose one.</param>
     /// <param name="commitAsync">Starts the service, once its volumes are attached.</param>
-    public async Task RunAsync(string? wanted, Func<Task> commitAsync)
+    /// <returns>False if a simultaneous command has started a service of this name instead.</returns>
+    public async Task<bool> TryStartAsync(ClusterState before, string? wanted, Func<Task> commitAsync)
+    {
+        try
+        {
+            await StartAsync(wanted, commitAsync);
+            return true;
+        }
+        catch (CommandException refused) when (refused.Code == ExitCode.Busy)
+        {
+            bool HasHost(ClusterState state) => state.Service(name)?.HostIn(state) is not null;
+            bool HasRival(ClusterState state) => service.Volumes.Any(one =>
+                state.Volume(one.Volume)?.Attachment is { IsTemporary: false } now &&
+                now.Epoch > before.Volume(one.Volume)?.Epoch);
+            if (HasHost(await Polling.AskAsync(
+                () => cluster.Metadata.ReadAsync(), state => !HasHost(state) && HasRival(state), s_rivalPause,
+                s_rivalLimit, cluster.Time, CancellationToken.None)))
+            {
+                return false;
+            }
+
+            throw;
+        }
+    }
+
+    /// <summary>Makes sure that its host can run it or, if it has none, that some node can.</summary>
+    public async Task CheckAsync(NodeRecord? host, bool probesAddress) => await ChooseAsync(
+        host is null
+            ? HostsFor(await cluster.ReadAsync(default, QueryTimeout.Short), [], wanted: null) : [host],
+        probesAddress);
+
+    private async Task StartAsync(string? wanted, Func<Task> commitAsync)
     {
         ObservedCluster observed = await cluster.ReadAsync(CancellationToken.None, QueryTimeout.Short);
         VolumeRecord[] volumes =
@@ -51,17 +87,12 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
-            await Task.WhenAll(attached.Select(volume => DetachAsync(volume, host)))
+            bool isNameTaken = Reasons.Of(failure) == Reasons.Exists;
+            await Task.WhenAll(attached.Select(volume => DetachAsync(volume, host, isNameTaken)))
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }
     }
-
-    /// <summary>Makes sure that its host can run it or, if it has none, that some node can.</summary>
-    public async Task CheckAsync(NodeRecord? host, bool probesAddress) => await ChooseAsync(
-        host is null
-            ? HostsFor(await cluster.ReadAsync(default, QueryTimeout.Short), [], wanted: null) : [host],
-        probesAddress);
 
     private static bool IsBlank(VolumeRecord volume) => volume is { Epoch: 0, Origin: null, Restored: null };
 
@@ -133,16 +164,18 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
             (problems.Count > 1 ? "; no other node can run the service either" : ""));
     }
 
-    private async Task DetachAsync(string volume, NodeRecord host)
+    // A simultaneous command may have attached the volume too, and defined or started its service.
+    private async Task DetachAsync(string volume, NodeRecord host, bool isNameTaken)
     {
-        if ((await cluster.ReadVolumeAsync(volume)).Attachment is { } now && now.Node == host.Id)
+        ClusterState state = await cluster.Metadata.ReadAsync();
+        if (state.Volume(volume)?.Attachment is { Service: null } now && now.Node == host.Id &&
+            !(isNameTaken && state.ServiceOf(volume) is not null))
         {
             // udev has a new device open for a moment.
             await new Retry(TimeSpan.FromMilliseconds(200), cluster.Time) { Limit = TimeSpan.FromSeconds(3) }
                 .CallAsync(
                     () => cluster.DetachAsync(volume, now, isForced: false, CancellationToken.None),
-                    busy => ExitCodes.Of(busy) == ExitCode.Busy && now.Service is null,
-                    CancellationToken.None);
+                    busy => ExitCodes.Of(busy) == ExitCode.Busy, CancellationToken.None);
         }
     }
 }
