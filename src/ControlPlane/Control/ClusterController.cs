@@ -25,6 +25,9 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     // By volume: the writer that its NVMe host does not reach, and since when.
     private readonly Dictionary<string, (uint Node, long SinceMs)> _pathless = new(StringComparer.Ordinal);
 
+    // Since when each service that has a departure has had it.
+    private Dictionary<(string Service, ulong Version), long> _departingSinceMs = [];
+
     private LinkWatch Links => field ??= new LinkWatch(_watch, options);
 
     private HostChoice Hosts => field ??= new HostChoice(_watch);
@@ -150,6 +153,9 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
     private List<ServiceAction> DecideServices(ControlMoment moment, List<ControlNote> notes)
     {
+        _departingSinceMs = moment.State.Services.Where(one => one.Departure is not null)
+            .Select(one => (one.Name, one.Version))
+            .ToDictionary(key => key, key => _departingSinceMs.GetValueOrDefault(key, moment.NowMs));
         List<ServiceAction> actions = [];
         foreach (ServiceRecord service in moment.State.Services.Where(
             one => moment.Only?.Any(volume => volume.Name == one.FirstVolume) != false))
@@ -162,9 +168,12 @@ internal sealed class ClusterController(uint self, ControlOptions options)
                 continue;
             }
 
+            bool isNewDeparture =
+                _departingSinceMs.TryGetValue((service.Name, service.Version), out long sinceMs) &&
+                moment.NowMs - sinceMs < options.SilenceMs;
             (ControlNote? note, ClusterCommand? command) = new ServicePlacement(
                 _watch, Hosts, moment with { BrokenLinks = moment.BrokenLinks ?? BrokenLinks }, service)
-                .Decide(isStuck);
+                .Decide(isStuck, isNewDeparture);
             if (note is null)
             {
                 _ = _told.Remove(ServicePrefix + service.Name);

@@ -20,7 +20,10 @@ internal sealed class ServicePlacement(
     private string HostName => moment.State.Node(Host)?.Name ?? $"{Host}";
 
     /// <param name="isStuck">Whether its host gets nowhere with serving one of its volumes.</param>
-    public ServiceDecision Decide(bool isStuck)
+    /// <param name="isNewDeparture">
+    /// Whether the last heartbeats may be older than the reports by which a command has chosen to move it.
+    /// </param>
+    public ServiceDecision Decide(bool isStuck, bool isNewDeparture)
     {
         if (service.HostIn(moment.State) is null)
         {
@@ -32,6 +35,12 @@ internal sealed class ServicePlacement(
             : ServiceStatus.OfHost(watch.BeatOf(Host)?.Services, service);
         if (service.Departure is { } departure)
         {
+            if (isNewDeparture && !departure.Stops &&
+                Choose(departure.Node, departure.Failure is not null, out _) is not null)
+            {
+                return default;
+            }
+
             return report?.Stage switch
             {
                 ServiceStage.Stopped => Depart(departure, isInOrder: report.HasWaited),
