@@ -45,8 +45,9 @@ public sealed class BackupStatusTests
                 $"this ends the backups to {near}", await TypeAsync($"backup schedule set {far} db"));
             Assert.Matches($@"\ndb +never +- +02:00 .* {far} *\n", await TypeAsync("status"));
 
+            // The name comes from the node's copy of the metadata, which is written once a second.
             string image = cluster.ImagesOf((await node.VolumeAsync("db"))!.Value)[0];
-            Assert.Matches("volume name +db\n", (await node.DoAsync("replica", "inspect", image)).Output);
+            await node.UntilPrintedAsync($"replica inspect {image}", "volume name        db\n");
         });
     }
 }
