@@ -285,11 +285,20 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
         }
 
         // If the node has lost the volume or does not answer, update the metadata on its behalf.
-        if (Metadata.State.Volume(volume) is { Attachment: { } now, Id: var id } &&
-            now.Nonce == attachment.Nonce && now.IsTemporary == attachment.IsTemporary)
+        if (StillAttached() is { Attachment: { } now, Id: var id })
         {
-            _ = await ExecuteAsync(new DetachVolume(volume, now.Epoch).For(id), cancellationToken);
+            CommandAnswer answer =
+                await Metadata.ExecuteAsync(new DetachVolume(volume, now.Epoch).For(id), cancellationToken);
+
+            // Before the answer, this node may not have known of the detach, nor of an attach after it.
+            if (answer.Status != CommandStatus.Done && StillAttached() is not null)
+            {
+                throw AttachmentRules.Refusal(answer);
+            }
         }
+
+        VolumeRecord? StillAttached() => Metadata.State.Volume(volume) is { Attachment: { } last } found &&
+            last.Nonce == attachment.Nonce && last.IsTemporary == attachment.IsTemporary ? found : null;
     }
 
     /// <summary>Detaches a volume and attaches it to another node; or, if that fails, to the same.</summary>

@@ -87,10 +87,21 @@ internal static class VolumeVerbs
         await step.World.Time.DelayAsync(step.Random.Next(15_000));
     }
 
-    public static Task AttachAsync(Step step, string volume, bool takesOver) => step.ChangeAsync(
-        VolumeApi.AttachVolume.For(volume),
-        new() { Node = step.Node.Name, Ublk = true, TakesOver = takesOver },
-        now => step.AttachmentOnNode(now) is { IsDevice: true });
+    public static async Task AttachAsync(Step step, string volume, bool takesOver)
+    {
+        bool IsDone(VolumeRecord now) => step.AttachmentOnNode(now) is { IsDevice: true };
+        try
+        {
+            await step.ChangeAsync(
+                VolumeApi.AttachVolume.For(volume),
+                new() { Node = step.Node.Name, Ublk = true, TakesOver = takesOver }, IsDone);
+        }
+        catch (CommandException refusal) when (refusal.Message.Contains("is attached in epoch") &&
+            step.State.Volume(volume) is { } now && IsDone(now))
+        {
+            step.World.Fail("attach lost to the same attach", refusal.Message);
+        }
+    }
 
     public static Task SetAsync(Step step, VolumeSettings settings) =>
         step.CallAsync(VolumeApi.SetVolume.For(step.Name), settings);
