@@ -192,4 +192,29 @@ public sealed class BadInputTests
             await gamma.RefusesToStartAsync(BadImage, "node.pem", "damaged");
         });
     }
+
+    [Fact]
+    public async Task APortThatIsTakenAfterItsCheckIsNamed()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        TestNode node = cluster.Alpha;
+        await node.TerminateAsync();
+
+        // The daemon reads this file between its check of the ports and their use. A pipe holds it there.
+        string pipe = Path.Combine(node.Data, "beginning.json");
+        await Qublk.ToolAsync("mkfifo", pipe);
+        foreach (int port in (int[])[7450, 7451, 7452])
+        {
+            using var taken = new TcpListener(IPAddress.Parse(node.Address), port);
+            Task refused = node.RefusesToStartAsync(Busy, $"{node.Address}:{port}", "restart the daemon");
+            await using (FileStream held = await Task.Run(
+                () => File.Open(pipe, FileMode.Open, FileAccess.Write, FileShare.Read)).WaitAsync(Wait.Limit))
+            {
+                taken.Start();
+                held.Write("null"u8);
+            }
+
+            await refused;
+        }
+    }
 }

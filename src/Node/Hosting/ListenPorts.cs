@@ -50,7 +50,7 @@ internal static class ListenPorts
         {
             return await start;
         }
-        catch (SocketException failure)
+        catch (Exception wrapper) when (wrapper.GetBaseException() is SocketException failure)
         {
             throw Refusal(place, failure, "stop the process that uses the port, and restart the daemon");
         }

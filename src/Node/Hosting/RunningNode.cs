@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
@@ -285,8 +284,10 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
             settings.CertificateLife, time);
         var rotator = new CaRotator(metadata, rpcs, time);
         rotator.Map(context.Rpcs);
-        PeerServer server = await PeerServer.StartAsync(
-            ListenPorts.At(settings.Listen, NodePorts.Http(book.Of(identity.Node, identity.Address).Address)),
+        IPEndPoint listen =
+            ListenPorts.At(settings.Listen, NodePorts.Http(book.Of(identity.Node, identity.Address).Address));
+        PeerServer server = await ListenPorts.BoundAsync(listen, PeerServer.StartAsync(
+            listen,
             new PeerServices
             {
                 Credentials = credentials,
@@ -297,7 +298,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
                 Rpcs = context.Rpcs,
                 Logs = context.Logs,
                 Log = log,
-            });
+            }));
         var certifier = new Certifier(admission, metadata, peers);
         return new RunningNode(
             directory, metadata, credentials, peers, host, volumes, certifier,
@@ -370,42 +371,35 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         }
     }
 
-    private static async Task<NodeLoops> StartLoopsAsync(
+    private static Task<NodeLoops> StartLoopsAsync(
         NodeIdentity identity, NodeLives lives, NodeSettings settings, NodeCredentials credentials,
         NodeDisks disks, NodeContext context, ILogger log,
         Func<VolumeId, ReplicaId, NodeLoop, ReplicaPeerOptions?> findPeer)
     {
         IPEndPoint listen = ListenPorts.At(settings.Listen, NodePorts.Sessions(identity.Address));
-        try
-        {
-            return await NodeLoops.StartAsync(
-                new NodeLoopOptions
+        return ListenPorts.BoundAsync(listen, NodeLoops.StartAsync(
+            new NodeLoopOptions
+            {
+                Count = settings.Loops,
+                Listen = listen,
+                Session = new SessionOptions
                 {
-                    Count = settings.Loops,
-                    Listen = listen,
-                    Session = new SessionOptions
-                    {
-                        Cluster = new ClusterId(HexIds.Parse(identity.Cluster)),
-                        Node = new NodeId(identity.Node),
-                    },
-                    Nonce = lives.Nonce,
-                    Tls = credentials.Tls with { IsBetweenNodes = settings.FastRecords == OnOff.On },
-                    LiveDirectory = new VolumeRunDirectory(settings.Run).LiveDirectory,
-                    Direct = settings.Direct,
-                    Intents = new() { MaxHotGrains = MetadataState.GrainsOf(settings.HotSetBytes) },
-                    Contention = disks.First.Contention,
-                    Processor = settings.Processor,
-                    Polls = settings.Polling == OnOff.On,
-                    FindPeer = findPeer,
-                    OnRefused = (peer, end) => PeerLog.Refused(log, peer, end.Text),
-                    OnFault = context.OnFault,
+                    Cluster = new ClusterId(HexIds.Parse(identity.Cluster)),
+                    Node = new NodeId(identity.Node),
                 },
-                context.Time);
-        }
-        catch (Exception failure) when (failure is SocketException or IOException)
-        {
-            throw new CommandException(ExitCode.Failure, $"cannot listen at {listen}: {failure.Message}");
-        }
+                Nonce = lives.Nonce,
+                Tls = credentials.Tls with { IsBetweenNodes = settings.FastRecords == OnOff.On },
+                LiveDirectory = new VolumeRunDirectory(settings.Run).LiveDirectory,
+                Direct = settings.Direct,
+                Intents = new() { MaxHotGrains = MetadataState.GrainsOf(settings.HotSetBytes) },
+                Contention = disks.First.Contention,
+                Processor = settings.Processor,
+                Polls = settings.Polling == OnOff.On,
+                FindPeer = findPeer,
+                OnRefused = (peer, end) => PeerLog.Refused(log, peer, end.Text),
+                OnFault = context.OnFault,
+            },
+            context.Time));
     }
 
     private static KernelUblkDriver? OpenDriver(TimeProvider time)

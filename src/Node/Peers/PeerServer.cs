@@ -3,6 +3,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Net;
 using System.Net.Security;
+using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
@@ -11,6 +12,7 @@ using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.Logging;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
@@ -47,11 +49,14 @@ internal sealed class PeerServer : IAsyncDisposable
     }
 
     /// <summary>Listens.</summary>
-    /// <exception cref="IOException">The address cannot be bound.</exception>
+    /// <exception cref="SocketException">The address cannot be bound.</exception>
     public static async Task<PeerServer> StartAsync(IPEndPoint listen, PeerServices services)
     {
+        // Kestrel would log a failure to bind with a stack trace.
+        Socket socket = SocketTransportOptions.CreateDefaultBoundListenSocket(listen);
         WebApplicationBuilder builder = QuietHost.CreateBuilder(services.Logs);
         builder.WebHost.UseKestrelCore();
+        builder.WebHost.UseSockets(transport => transport.CreateBoundListenSocket = _ => socket);
         builder.WebHost.UseKestrelHttpsConfiguration();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
