@@ -5,15 +5,17 @@ internal sealed class CopyCheck(World world) : Check
 {
     // A decision rests on reports, and waits 2 s for those of silent nodes.
     private const int NoticeMs = 4000;
+    private const int ReportAgeMs = 500;
 
     private readonly Dictionary<ModelReplica, long> _soundAtMs = [];
+    private readonly Dictionary<ModelReplica, long> _unsoundAtMs = [];
     private readonly HashSet<ModelReplica> _writtenOff = [];
 
     public override void OnFault(Cluster cluster)
     {
-        foreach (ModelReplica replica in ReplicasIn(cluster).Where(IsSound))
+        foreach (ModelReplica replica in ReplicasIn(cluster))
         {
-            _soundAtMs[replica] = world.NowMs;
+            (IsSound(replica) ? _soundAtMs : _unsoundAtMs)[replica] = world.NowMs;
         }
     }
 
@@ -40,7 +42,7 @@ internal sealed class CopyCheck(World world) : Check
         // A move may not count on the absence of its source. The jobs beside release 0.1 are not seen here.
         bool isMove = has.Except(had).Any() && before.Jobs.Count > 0;
         ModelReplica[] gone = [.. had.Except(has).Where(IsUndamaged).Where(
-            one => IsSound(one) || (isMove && !_writtenOff.Contains(one) && !one.Disk.IsLost))];
+            one => IsKnownSound(one) || (isMove && !_writtenOff.Contains(one) && !one.Disk.IsLost))];
         int staying = had.Intersect(has).Where(IsUndamaged).Count(IsSound);
         int needed = Math.Min(now.WholeGroup.Replicas.Count, gone.Length + staying);
         if (gone.Length > 0 && has.Count(MaySeemSound) < needed)
@@ -81,6 +83,10 @@ internal sealed class CopyCheck(World world) : Check
             (world.NowMs < world.ConfusedUntilMs ? world.ConfusedSinceMs : world.NowMs) - atMs < NoticeMs) ||
         (replica.Disk is { IsLost: false, IsPulled: false, Host.Daemon: not null } && HasAll(replica) &&
             world.NowMs < world.ConfusedUntilMs);
+
+    // The reports that a decision rests on may be older than a replica's return.
+    private bool IsKnownSound(ModelReplica replica) => IsSound(replica) &&
+        !(_unsoundAtMs.TryGetValue(replica, out long atMs) && world.NowMs - atMs < ReportAgeMs);
 
     private static IEnumerable<ModelReplica> ReplicasIn(Cluster cluster) =>
         cluster.Hosts.SelectMany(host => host.Disks).SelectMany(disk => disk.Replicas);

@@ -120,9 +120,6 @@ internal sealed class ProgressCheck : Check
                 when !StandbyCheck.IsInRounds(cluster.World, volume) =>
                 "temporary attachment stays",
             _ when !canWork => null,
-
-            // It waits for an attach, and only another rollback makes that possible.
-            { Restore: not null } when RecoveryCheck.HasForgottenWriter(cluster, volume) => null,
             { IsChanging: true } => "change never ends",
             _ when volume.Replicas.Count > group.Length => "learner stays",
             _ when group.Any(one => !one.Disk.IsLost && !CopyCheck.IsSound(one)) => "replica stays behind",

@@ -18,9 +18,6 @@ internal sealed class RecoveryCheck(World world) : Check
     /// </summary>
     public int Forgettable { get; private set; }
 
-    public static bool HasForgottenWriter(Cluster cluster, VolumeRecord volume) =>
-        volume.Replicas.Any(one => cluster.Find(volume, one)?.Position.Epoch > volume.Epoch);
-
     /// <summary>The metadata is about to be recovered with this state.</summary>
     public void GuardRestoresIn(ClusterState old) =>
         _guarded.UnionWith(old.Volumes.Where(one => one.Restore is not null).Select(one => one.Id));
@@ -80,13 +77,20 @@ internal sealed class RecoveryCheck(World world) : Check
         }
     }
 
-    // The cluster leaves a volume alone whose writer it has forgotten. The manual says to attach it.
+    // The cluster leaves a volume alone whose writer it has forgotten. The manual says to attach it, and
+    // 'explain' says to roll it back if it has only a part of a snapshot.
     public override Task RemedyAsync(Step step) => Task.WhenAll(
         from volume in step.State.Volumes
-        where volume is { Attachment: null, Unavailability: null, Standing: VolumeStanding.Ready } &&
-            HasForgottenWriter(step.Cluster, volume)
+        where volume is { Attachment: null, Standing: VolumeStanding.Ready } &&
+            volume is { Unavailability: null } or { Restore.Problem: not null, IsPaused: false } &&
+            volume.Replicas.Any(one => step.Cluster.Find(volume, one)?.Position.Epoch > volume.Epoch)
         let own = new Step(step.Cluster, step.Random.Next()) { Volume = volume }
-        select VolumeVerbs.AttachAsync(own, volume.Name, takesOver: false));
+        select volume.Unavailability is null ? VolumeVerbs.AttachAsync(own, volume.Name, takesOver: false)
+            : own.TryAsync(RollBackAsync));
+
+    private static Task RollBackAsync(Step step) => step.CallAsync(
+        SnapshotApi.RollBack,
+        new([$"{step.Name}@{step.Random.Pick(step.Volume.Snapshots).Name}"]) { SkipsUndo = true });
 
     // The model cannot accept the loss of a forgotten change of replicas.
     private static bool HasSameReplicas(ClusterState old, ClusterState now) =>
