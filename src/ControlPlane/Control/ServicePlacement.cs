@@ -35,18 +35,12 @@ internal sealed class ServicePlacement(
             : ServiceStatus.OfHost(watch.BeatOf(Host)?.Services, service);
         if (service.Departure is { } departure)
         {
-            if (isNewDeparture && !departure.Stops &&
-                Choose(departure.Node, departure.Failure is not null, out _) is not null)
-            {
-                return default;
-            }
-
             return report?.Stage switch
             {
-                ServiceStage.Stopped => Depart(departure, isInOrder: report.HasWaited),
+                ServiceStage.Stopped => Depart(departure, isNewDeparture, isInOrder: report.HasWaited),
                 ServiceStage.StopFailed when !departure.IsForced => Refuse($"{report.Problem}"),
-                ServiceStage.StopFailed => Depart(departure, isInOrder: false),
-                _ => isSilent ? Depart(departure, isInOrder: false) : default,
+                ServiceStage.StopFailed => Depart(departure, isNewDeparture, isInOrder: false),
+                _ => isSilent ? Depart(departure, isNewDeparture, isInOrder: false) : default,
             };
         }
 
@@ -104,7 +98,7 @@ internal sealed class ServicePlacement(
             });
     }
 
-    private ServiceDecision Depart(ServiceDeparture departure, bool isInOrder)
+    private ServiceDecision Depart(ServiceDeparture departure, bool isNew, bool isInOrder)
     {
         if (departure.Stops)
         {
@@ -118,7 +112,7 @@ internal sealed class ServicePlacement(
         if ((Choose(departure.Node, hasFailed, out NodeRecord? to) ?? (hasFailed ? Pause() : null))
             is { } problem)
         {
-            return Refuse(problem);
+            return isNew ? default : Refuse(problem);
         }
 
         return new(

@@ -125,10 +125,8 @@ internal sealed class ServiceOperations(ClusterAccess cluster)
         if (!await new ServiceStarter(cluster, request.Name, define.Definition)
             .TryStartAsync(state, request.Node, CommitAsync))
         {
-            throw new CommandException(ExitCode.Busy, $"service {request.Name} already exists")
-            {
-                Reason = Reasons.Exists,
-            };
+            // This refuses the name, unless the other command's service was deleted again.
+            await CreateAsync(request);
         }
 
         async Task CommitAsync()
