@@ -81,5 +81,12 @@ internal static class Trials
         await TestCluster.UntilAsync(
             cluster.Alpha, status => status.Member("leader") is not null && status.GetProperty("nodes")
                 .EnumerateArray().All(node => node.GetProperty("isReachable").GetBoolean()), "all are back");
+
+        // A node that was killed before it had saved the record of a replica opens that one later.
+        await TestCluster.UntilAsync(
+            cluster.Alpha, status => status.GetProperty("volumes").EnumerateArray()
+                .SelectMany(volume => volume.GetProperty("replicas").EnumerateArray())
+                .All(replica => replica.GetProperty("stage").GetString() is not ("unknown" or "closed")),
+            "all replicas are open");
     }
 }
