@@ -282,6 +282,13 @@ internal sealed class TestCluster : IAsyncDisposable
                 one => one.GetProperty("name").GetString() == volume && isSo(one)),
             $"volume {volume} {what}");
 
+    /// <summary>Keeps the fourth node from reading the metadata. One change ends its pending query.</summary>
+    public async Task BlockDeltasQuestionsAsync()
+    {
+        Network.BlockQuestions(3, isBlocked: true);
+        await Alpha.DoAsync("node", "set", "alpha", "--domain", "rack");
+    }
+
     /// <summary>Waits until all replicas of an attached volume are in sync.</summary>
     public static Task UntilInSyncAsync(TestNode node, string volume) => UntilVolumeAsync(
         node, volume, one => !LacksExport(one) && one.GetProperty("replicas").EnumerateArray().All(

@@ -86,6 +86,10 @@ internal sealed class TestNetwork : IDisposable
         "add table ip test; add chain ip test in { type filter hook input priority 0; }; " +
         $"add rule ip test in ip saddr {AddressOf(from)} tcp dport 7450-7452 drop");
 
+    /// <summary>Forbids or allows a node's own questions. It still replies, and reaches replicas.</summary>
+    public void BlockQuestions(int node, bool isBlocked) => SpaceOf(node).Configure(
+        "rule", isBlocked ? "add" : "del", "iif", "lo", "ipproto", "tcp", "dport", "7451-7452", "prohibit");
+
     /// <summary>Limits what a node receives to a rate of tc, such as 20mbit.</summary>
     public Task LimitAsync(int node, string rate) => Qublk.ToolAsync(
         "tc", "-n", _switch.Name, "qdisc", "add", "dev", $"to{node}", "root", "tbf", "rate", rate,

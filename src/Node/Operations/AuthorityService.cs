@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
+using Ublk.Uring;
 
 namespace Ublk.Node.Operations;
 
@@ -12,6 +13,9 @@ namespace Ublk.Node.Operations;
 /// </summary>
 internal sealed class AuthorityService(ClusterAccess cluster, NodeService nodes, RecentEvents events)
 {
+    private static readonly TimeSpan s_lagPause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_lagLimit = TimeSpan.FromSeconds(10);
+
     public void Map(AdminRoutes routes) =>
         routes.Map(ClusterApi.RotateCluster, call => RotateAsync(call.Ended));
 
@@ -23,11 +27,10 @@ internal sealed class AuthorityService(ClusterAccess cluster, NodeService nodes,
         state = await ChangeAsync(new AuthorityChange(Replaces: true, []), cancellationToken);
         foreach (NodeRecord node in state.Nodes.Where(node => node.IsMember))
         {
-            try
-            {
-                _ = await nodes.RotateAsync(node.Name, cancellationToken);
-            }
-            catch (CommandException failure)
+            // Until a node has read of the new authority, it refuses those that have a new certificate.
+            if (await Polling.AskAsync(
+                () => TryRotateAsync(node, cancellationToken), one => one?.Code == ExitCode.NoPermission,
+                s_lagPause, s_lagLimit, cluster.Time, cancellationToken) is { } failure)
             {
                 throw new CommandException(failure.Code,
                     "a new authority issues certificates, but the old one is still trusted, because node " +
@@ -44,6 +47,19 @@ internal sealed class AuthorityService(ClusterAccess cluster, NodeService nodes,
             [.. state.Accesses.Select(access => access.Name)],
             [.. state.Standbys.Select(standby => standby.VolumesIn(state)[0].Name)],
             [.. state.Volumes.Where(volume => volume.Nvme?.Key is not null).Select(volume => volume.Name)]);
+    }
+
+    private async Task<CommandException?> TryRotateAsync(NodeRecord node, CancellationToken cancellationToken)
+    {
+        try
+        {
+            _ = await nodes.RotateAsync(node.Name, cancellationToken);
+            return null;
+        }
+        catch (CommandException failure)
+        {
+            return failure;
+        }
     }
 
     private async Task<ClusterState> ChangeAsync(AuthorityChange change, CancellationToken cancellationToken)

@@ -69,7 +69,7 @@ public sealed class NetworkFindingTests
             await delta.ServeAsync("grown", s_voters);
             await delta.ServeAsync("left", s_voters);
             await delta.ServeAsync("fewer", s_voters);
-            await BlockDeltasQuestionsAsync(cluster);
+            await cluster.BlockDeltasQuestionsAsync();
             await delta.TellsAsync("db", "node-unseen-from-here");
             _ = alpha.AskAsync("volume", "detach", "left");
             _ = alpha.AskAsync("volume", "resize", "grown", "128M");
@@ -92,7 +92,7 @@ public sealed class NetworkFindingTests
             TestNode delta = cluster.Nodes[3];
             await delta.ServeAsync("db", s_voters);
             await delta.ServeAsync("kept", s_voters);
-            await BlockDeltasQuestionsAsync(cluster);
+            await cluster.BlockDeltasQuestionsAsync();
             await cluster.Alpha.DoAsync("volume", "attach", "db", "--nbd", "--takeover", "--yes");
             await delta.TellsAsync("db", "writer-ended");
             await delta.KillAsync();
@@ -120,13 +120,5 @@ public sealed class NetworkFindingTests
                     there.Member("problem") is not null),
             "is served, or has no epoch");
         return isServed;
-    }
-
-    // Delta still replies, and reaches replicas. One change completes the query that it has in flight.
-    private static async Task BlockDeltasQuestionsAsync(TestCluster cluster)
-    {
-        cluster.Network.SpaceOf(3).Configure(
-            "rule", "add", "iif", "lo", "ipproto", "tcp", "dport", "7451-7452", "prohibit");
-        await cluster.Alpha.DoAsync("node", "set", "alpha", "--domain", "rack");
     }
 }

@@ -49,6 +49,24 @@ public sealed class AuthorityTests
     }
 
     [Fact]
+    public async Task ARotationWaitsForANodeThatHasNotReadOfIt()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(4, isApart: true);
+        await cluster.GuardAsync(async () =>
+        {
+            string[] former = AuthoritiesOf(cluster.Alpha);
+            await cluster.BlockDeltasQuestionsAsync();
+            Task rotation = cluster.Alpha.DoAsync("cluster", "rotate");
+            await Wait.UntilAsync(
+                () => rotation.IsCompleted || cluster.Nodes[3].ReadLog().Contains("is not from this cluster"),
+                "delta refuses nobody");
+            cluster.Network.BlockQuestions(3, isBlocked: false);
+            await rotation;
+            await UntilOneAuthorityAsync(cluster.Nodes, former);
+        });
+    }
+
+    [Fact]
     public async Task AClusterThatAWrongClockHasLockedOutIsMended()
     {
         string[] released = await ReleasedProgram.CommandAsync("e7d0bda");
