@@ -20,10 +20,7 @@ public sealed class PlannedSwitchTests
     public Task ASwitchIsCalledOffWithoutItsSource() => SmallSites.RunAsync(async (a, b) =>
     {
         const string Cancel = "job cancel --switch db", Free = "standby promote db --force";
-        _ = await a.CreateFullAsync("db", 8, seed: 1);
-        (await b.FollowAsync(a, "db", "--wait")).Done();
-        await b.DoAsync("standby", "set", "db", "--limit-bandwidth", "128K");
-        _ = await a.RewriteAsync("db", 8, seed: 2);
+        await FallBehindAsync(a, b, 8, "128K");
         Task<Outcome> switching = b.AskAsync("standby", "promote", "db");
         await b.UntilHalfWrittenAsync();
         (await a.TypeAsync(Cancel)).Refused(5, "in its standby's cluster");
@@ -117,12 +114,17 @@ public sealed class PlannedSwitchTests
         await Task.WhenAll(volumes.Select(name => a.DoAsync("volume", "attach", name, "--nbd")));
     });
 
+    // The limit is set from the start: a change of it could begin a round before that of the switch.
+    private static async Task FallBehindAsync(TestNode a, TestNode b, int mebibytes, string limit)
+    {
+        await a.DoAsync("volume", "create", "db", "--size", $"{mebibytes}M");
+        (await b.FollowAsync(a, "db", "--limit-bandwidth", limit, "--wait")).Done();
+        _ = await a.RewriteAsync("db", mebibytes, seed: 2);
+    }
+
     private static async Task TakeBackAsync(TestNode a, TestNode b)
     {
-        _ = await a.CreateFullAsync("db", 4, seed: 1);
-        (await b.FollowAsync(a, "db", "--wait")).Done();
-        await b.DoAsync("standby", "set", "db", "--limit-bandwidth", "512K");
-        _ = await a.RewriteAsync("db", 4, seed: 2);
+        await FallBehindAsync(a, b, 4, "512K");
         Task<Outcome> switching = b.AskAsync("standby", "promote", "db");
         await b.UntilHalfWrittenAsync();
         Outcome list = await b.DoAsync("standby", "list");
