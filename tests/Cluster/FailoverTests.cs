@@ -143,11 +143,9 @@ public sealed class FailoverTests
         await cluster.GuardAsync(async () =>
         {
             TestNode alpha = cluster.Alpha;
-            string hook = alpha.Settings["hook"] = $"{alpha.Log}.hook";
-            await File.WriteAllTextAsync(
-                hook, "#!/bin/sh\n[ $1 = stop ] || touch $0.hold\n" +
-                "while [ $1 = stop -a -e $0.hold ]; do sleep 0.1; done\n");
-            File.SetUnixFileMode(hook, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+            string hook = alpha.Settings["hook"] = ShellScript.Write(
+                $"{alpha.Log}.hook",
+                "[ $1 = stop ] || touch $0.hold\nwhile [ $1 = stop -a -e $0.hold ]; do sleep 0.1; done");
             await alpha.TerminateAsync();
             await alpha.StartAsync();
             await alpha.CreateAsync("db");
@@ -173,9 +171,7 @@ public sealed class FailoverTests
     public async Task StartAndStopHooksFollowTheVolume()
     {
         string said = Path.Combine(Path.GetTempPath(), $"qublk-hook-{Environment.ProcessId}");
-        await File.WriteAllTextAsync(
-            said, "#!/bin/sh\necho \"$1 $2 $QUBLK_NBD\" >>\"$QUBLK_RUN_DIR/said\"\n");
-        File.SetUnixFileMode(said, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+        _ = ShellScript.Write(said, "echo \"$1 $2 $QUBLK_NBD\" >>\"$QUBLK_RUN_DIR/said\"");
         await using TestCluster cluster = await TestCluster.StartAsync(
             set: node => node.Settings["hook"] = said);
         await cluster.GuardAsync(async () =>

@@ -31,7 +31,7 @@ public sealed class ScheduleTests
                 Assert.Equal(0u, await client.WriteAsync(0, written, isFua: false));
             }
 
-            string check = await ScriptAsync(beta, $"head -c 8192 \"$1\" >{beta.Run}/seen");
+            string check = WriteCheck(beta, $"head -c 8192 \"$1\" >{beta.Run}/seen");
             string set =
                 $"backup schedule set {repo} db --at 2:30 --keep-last 1 --trial-restore --check {check}";
             (await beta.TypeAsync(set)).Refused(NotFound, "qublk backup init");
@@ -59,7 +59,7 @@ public sealed class ScheduleTests
         {
             TestNode node = cluster.Alpha;
             string waiting = $"{node.Run}/waiting";
-            string check = await ScriptAsync(node,
+            string check = WriteCheck(node,
                 $"[ -e {node.Run}/pass ] && exit; echo $$ $PPID >{waiting}.new; " +
                 $"mv {waiting}.new {waiting}; exec sleep 600");
 
@@ -103,7 +103,7 @@ public sealed class ScheduleTests
             await node.DoAsync("backup", "init", $"{node.Run}/repo");
             await node.DoAsync(
                 "backup", "schedule", "set", $"{node.Run}/repo", "db", "--trial-restore", "--check",
-                await ScriptAsync(node, "exit 1"));
+                WriteCheck(node, "exit 1"));
             await node.TellsAsync("db", "trial-restore-failed");
 
             using var client = new AdminClient(Path.Combine(node.Run, "admin.sock"));
@@ -209,13 +209,8 @@ public sealed class ScheduleTests
         Assert.False((await node.TypeAsync($"{line} --json")).Changed(), line);
     }
 
-    private static async Task<string> ScriptAsync(TestNode node, string body)
-    {
-        string path = Path.Combine(node.Run, "check");
-        await File.WriteAllTextAsync(path, $"#!/bin/sh\n{body}\n");
-        File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserExecute);
-        return path;
-    }
+    private static string WriteCheck(TestNode node, string body) =>
+        ShellScript.Write(Path.Combine(node.Run, "check"), body);
 
     private static async Task<VolumeView> UntilAsync(TestNode node, Func<VolumeView, bool> isSo)
     {

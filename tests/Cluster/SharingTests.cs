@@ -14,8 +14,7 @@ public sealed class SharingTests
     public async Task OneClientMovesBetweenTwoNodesAndSeesNoError()
     {
         string hook = Path.Combine(Path.GetTempPath(), $"qublk-sharing-hook-{Environment.ProcessId}");
-        await File.WriteAllTextAsync(hook, "#!/bin/sh\necho \"$1\" >>\"$QUBLK_RUN_DIR/said\"\n");
-        File.SetUnixFileMode(hook, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+        _ = ShellScript.Write(hook, "echo \"$1\" >>\"$QUBLK_RUN_DIR/said\"");
         await using TestCluster cluster = await TestCluster.StartAsync(set: node =>
             (node.Settings["hook"], node.Settings["silence"]) = (hook, SharedVolume.LongSilence));
         await cluster.GuardAsync(async () =>

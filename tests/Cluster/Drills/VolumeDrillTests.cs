@@ -63,10 +63,8 @@ public sealed class VolumeDrillTests
     public Task AMoveWhoseCoordinatorDiesHalfWayIsUndone() => DrillCluster.RunAsync("volume", async cluster =>
     {
         // The hook runs within the detach of the operator's volume.
-        string hook = cluster.Gamma.Settings["hook"] = Path.Combine(cluster.Gamma.Run, "hook");
-        await File.WriteAllTextAsync(
-            hook, $"#!/bin/sh\n[ $1 = start ] || kill -9 {cluster.Alpha.ProcessId}\n");
-        File.SetUnixFileMode(hook, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+        cluster.Gamma.Settings["hook"] = ShellScript.Write(
+            Path.Combine(cluster.Gamma.Run, "hook"), $"[ $1 = start ] || kill -9 {cluster.Alpha.ProcessId}");
         await cluster.Gamma.TerminateAsync();
         await cluster.Gamma.StartAsync();
         await cluster.UntilReadyAsync();

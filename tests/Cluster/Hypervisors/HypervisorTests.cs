@@ -21,9 +21,8 @@ public sealed class HypervisorTests : IDisposable
     {
         // QEMU runs as another user under libvirt.
         File.SetUnixFileMode(_work, Open);
-        string program = Path.Combine(_work, "qublk");
-        File.WriteAllText(program, $"#!/bin/sh\nexec '{string.Join("' '", Qublk.Command)}' \"$@\"\n");
-        File.SetUnixFileMode(program, Open);
+        _ = ShellScript.Write(
+            Path.Combine(_work, "qublk"), $"exec '{string.Join("' '", Qublk.Command)}' \"$@\"");
     }
 
     [Theory]
@@ -146,11 +145,8 @@ public sealed class HypervisorTests : IDisposable
         await File.Create(In("run/qublk/volumes", $"{volume}.counters")).DisposeAsync();
 
         // A guest's link comes late: when the script first pauses.
-        string sleep = In("", "sleep");
-        await File.WriteAllTextAsync(
-            sleep, $"#!/bin/sh\nln -sf /dev/ublkb1 '{In("run/qublk/devices", volume)}'\n",
-            TestContext.Current.CancellationToken);
-        File.SetUnixFileMode(sleep, Open);
+        string sleep = ShellScript.Write(
+            In("", "sleep"), $"ln -sf /dev/ublkb1 '{In("run/qublk/devices", volume)}'");
         if (!isGuests)
         {
             _ = await RunAsync([sleep]);

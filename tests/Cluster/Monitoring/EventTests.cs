@@ -71,10 +71,9 @@ public sealed class EventTests
             X509Certificate2.CreateFromPemFile(tls.PathOf("server-cert.pem"), tls.PathOf("server-key.pem"));
         await using TestWebhook webhook = await TestWebhook.StartAsync(certificate);
         string url = $"{webhook.Url.Replace("://127.0.0.1", "://ann:p%40ss@localhost")}/T0/B0?key=k3y";
-        string program = tls.PathOf("program");
-        await File.WriteAllTextAsync(program, "#!/bin/sh\n" +
-            "echo \"$QUBLK_EVENT_SEVERITY $QUBLK_EVENT_KIND [$QUBLK_NOTIFY] $(cat)\" >>\"$0.got\"\n");
-        File.SetUnixFileMode(program, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+        string program = ShellScript.Write(
+            tls.PathOf("program"),
+            "echo \"$QUBLK_EVENT_SEVERITY $QUBLK_EVENT_KIND [$QUBLK_NOTIFY] $(cat)\" >>\"$0.got\"");
         string[] trusting = ["env", $"SSL_CERT_FILE={tls.PathOf("ca-cert.pem")}", .. Qublk.Command];
         await using TestCluster cluster = await TestCluster.StartAsync(1, diskMebibytes: 100, set: node =>
             (node.Settings["notify"], node.Program) = ($"{url},{program}", trusting));

@@ -27,7 +27,7 @@ public sealed partial class SupportTests : IDisposable
         await using TestWebhook webhook = await TestWebhook.StartAsync();
         webhook.IsBusy = true;
         string url = $"{webhook.Url.Replace("://", $"://ann:{Planted}1@")}/{Planted}2?key={Planted}3";
-        string hook = await ProgramAsync("hook", $"echo password={Planted}4");
+        string hook = WriteProgram("hook", $"echo password={Planted}4");
         await using TestCluster cluster = await TestCluster.StartAsync(set: node =>
         {
             (node.Settings["notify"], node.Settings["notify_severity"]) = (url, "note");
@@ -117,7 +117,7 @@ public sealed partial class SupportTests : IDisposable
         ]);
 
         // The daemon's own log as its journal, and what operators and their programs may add to it.
-        _ = await ProgramAsync("journalctl",
+        _ = WriteProgram("journalctl",
             $"cat {alpha.Log}; echo 'ublk: mistyped {url} {token}'; sed 's/^/  /' {alpha.Data}/node.pem");
     }
 
@@ -148,7 +148,7 @@ public sealed partial class SupportTests : IDisposable
     private async Task InterruptAsync(TestNode node)
     {
         string into = _work.CreateSubdirectory("interrupted").FullName;
-        _ = await ProgramAsync("interrupted/journalctl", "rm \"$0\"; kill -INT $PPID; sleep 2");
+        _ = WriteProgram("interrupted/journalctl", "rm \"$0\"; kill -INT $PPID; sleep 2");
         string path = $"PATH={into}:{Environment.GetEnvironmentVariable("PATH")}";
         Outcome stopped = await Qublk.RunAsync(
             ["env", "--default-signal=INT", path, .. Qublk.Command],
@@ -188,13 +188,8 @@ public sealed partial class SupportTests : IDisposable
         Assert.True(files.ContainsKey("doctor.json"));
     }
 
-    private async Task<string> ProgramAsync(string name, string script)
-    {
-        string path = Path.Combine(_work.FullName, name);
-        await File.WriteAllTextAsync(path, $"#!/bin/sh\n{script}\n");
-        File.SetUnixFileMode(path, Private | UnixFileMode.UserExecute);
-        return path;
-    }
+    private string WriteProgram(string name, string script) =>
+        ShellScript.Write(Path.Combine(_work.FullName, name), script);
 
     [GeneratedRegex("(?<=\"passwordHash\": ?\")[^\"]+")]
     private static partial Regex LoginHash();

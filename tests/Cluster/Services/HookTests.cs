@@ -8,7 +8,6 @@ namespace Ublk.Tests.Cluster.Services;
 public sealed class HookTests
 {
     private const string Hook = """
-        #!/bin/sh
         echo "$1 $2" >>"$0.said"
         while [ -e "$0.hang-$1-$2" ]; do sleep 0.1; done
         [ ! -e "$0.fail-$1" ]
@@ -81,8 +80,7 @@ public sealed class HookTests
     {
         string hook = node.Settings["hook"] = $"{node.Log}.hook";
         _ = Directory.CreateDirectory(Path.GetDirectoryName(hook)!);
-        File.WriteAllText(hook, Hook);
-        File.SetUnixFileMode(hook, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+        _ = ShellScript.Write(hook, Hook);
         _ = Touch(node, "said");
     }
 

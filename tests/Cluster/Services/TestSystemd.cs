@@ -67,12 +67,8 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
         await AddUnitAsync("qublk.service", "[Service]\nExecStart=sleep 1d\n");
         await AddUnitAsync(
             AfterDaemon, await File.ReadAllTextAsync($"{Checkout.Root}/deploy/systemd/{AfterDaemon}"));
-        string systemctl = Path.Combine(Home, "systemctl");
-        await File.WriteAllTextAsync(systemctl, $"""
-            #!/bin/sh
-            XDG_RUNTIME_DIR={Home} exec /usr/bin/systemctl --user "$@"
-            """);
-        File.SetUnixFileMode(systemctl, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+        _ = ShellScript.Write(
+            Path.Combine(Home, "systemctl"), $"XDG_RUNTIME_DIR={Home} exec /usr/bin/systemctl --user \"$@\"");
         _manager = new TestProcess("sh", "-ec", $"exec >>{node.Log} 2>&1; {Boot}")
         {
             Variables =

@@ -9,8 +9,7 @@ internal sealed class ScriptedHook : IDisposable
 
     public ScriptedHook()
     {
-        File.WriteAllText(Program, $"""
-            #!/bin/sh
+        _ = ShellScript.Write(Program, $"""
             cd {_directory.FullName}
             case $1 in start | stop) exit 0 ;; esac
             echo "$1 $2" >>calls
@@ -18,7 +17,6 @@ internal sealed class ScriptedHook : IDisposable
             mv "$1" "$1.now"
             . "./$1.now"
             """);
-        File.SetUnixFileMode(Program, UnixFileMode.UserRead | UnixFileMode.UserExecute);
         Forget();
     }
 

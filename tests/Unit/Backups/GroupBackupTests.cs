@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Ublk.Backups;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Uring;
 using Xunit;
 using static Ublk.Tests.Unit.Backups.ChangingVolume;
@@ -50,10 +51,8 @@ public sealed class GroupBackupTests : IAsyncDisposable
         using TestRepository repository = await TestRepository.MakeAsync(format: 2);
         using var programs = new TempDirectory();
         string[] names = await RunAsync(repository, 1);
-        string check = programs.File("check");
-        await File.WriteAllTextAsync(
-            check, "#!/bin/sh\nset -- $QUBLK_IMAGES\n[ $1,$3 = db,log ] && cmp $2 $4\n");
-        File.SetUnixFileMode(check, UnixFileMode.UserRead | UnixFileMode.UserExecute);
+        string check = ShellScript.Write(
+            programs.File("check"), "set -- $QUBLK_IMAGES\n[ $1,$3 = db,log ] && cmp $2 $4");
         string[] trial = ["log", "--restore", "--check", check, "--scratch", programs.File("scratch")];
         (await repository.AskAsync("verify", trial)).Is(0, names);
         File.Delete($"{repository.Root}/backups/{names[0]}");

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Ublk.Backups;
 using Ublk.Common;
+using Ublk.Testing;
 using Ublk.Tests.Unit.Uring;
 using Ublk.Uring;
 using Xunit;
@@ -181,8 +182,8 @@ public sealed class RestoreTests
         RunReport backup = await repository.RunAsync(volume);
         using var programs = new TempDirectory();
         string check = programs.File("check"), expected = repository.PathOf("expected");
-        await File.WriteAllTextAsync(
-            check, $"#!/bin/sh\necho $QUBLK_BACKUP\ncmp \"$1\" {expected} || exit 4\n");
+        _ = ShellScript.Write(check, $"echo $QUBLK_BACKUP\ncmp \"$1\" {expected} || exit 4");
+        File.SetUnixFileMode(check, UnixFileMode.UserRead);
         string[] trial =
             ["--restore", "--check", check, "--scratch", repository.PathOf("scratch"), .. repository.Key];
         (await repository.AskAsync("verify", trial)).Is(2, "not an executable file");

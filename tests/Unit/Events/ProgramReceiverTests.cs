@@ -70,9 +70,7 @@ public sealed class ProgramReceiverTests : IDisposable
     {
         if (script is not null)
         {
-            // By another process: a fork of this one could hold the file open for writing (ETXTBSY).
-            _ = await new TestProcess("/bin/sh", "-c",
-                "printf '#!/bin/sh\\n%s\\n' \"$1\" >\"$0\"; chmod +x \"$0\"", Program, script).RunAsync();
+            _ = ShellScript.Write(Program, script);
         }
 
         using var receiver = new ProgramReceiver(Program, TimeSpan.FromSeconds(seconds), TimeProvider.System);
