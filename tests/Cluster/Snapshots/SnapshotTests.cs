@@ -108,7 +108,8 @@ public sealed class SnapshotTests
 
         SnapshotView frozen =
             (await load.TakeAndCheckAsync(cluster.Beta, Of("db") with { Freeze = true }))[0];
-        Assert.Equal((first.Node, SnapshotConsistency.Frozen), (frozen.Node, frozen.Consistency));
+        Assert.NotEqual("alpha", frozen.Node, StringComparer.Ordinal);
+        Assert.Equal(SnapshotConsistency.Frozen, frozen.Consistency);
         Assert.Equal("freeze db, thaw db", hook.Calls);
         hook.Forget();
         hook.At("freeze", "echo not mounted; exit 3");

@@ -5,6 +5,8 @@ internal sealed class CopyCheck(World world) : Check
 {
     // A decision rests on reports, and waits 2 s for those of silent nodes.
     private const int NoticeMs = 4000;
+
+    // The time from a round's reports to the commit of its command, if all nodes answer.
     private const int ReportAgeMs = 500;
 
     private readonly Dictionary<ModelReplica, long> _soundAtMs = [];
@@ -50,10 +52,11 @@ internal sealed class CopyCheck(World world) : Check
             world.Fail("sound copy given up", $"{gone[0]} of {name} has lost its vote to an unsound replica");
         }
 
-        if (gone.Any(one => IsSound(one) && IsLastRightCopy(one, has)))
+        if (had.Except(has).Where(IsUndamaged).Where(IsSound).FirstOrDefault(one => IsLastRightCopy(one, has))
+            is { } last)
         {
             world.Fail(
-                "right copy given up", $"{gone[0]} of {name} has left, and the others have known damage");
+                "right copy given up", $"{last} of {name} has left, and the others have known damage");
         }
     }
 
