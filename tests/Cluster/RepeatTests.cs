@@ -158,9 +158,8 @@ public sealed class RepeatTests
 
     private async Task ChangeServicesAsync(ServiceCluster cluster)
     {
-        await RepeatAsync(
-            cluster.Alpha, cluster.Beta,
-            $"service create web {string.Join(' ', ServiceCluster.Parts)} --node alpha --if-not-exists");
+        string parts = $"{string.Join(' ', ServiceCluster.Parts)} --node alpha";
+        await RepeatAsync(cluster.Alpha, cluster.Beta, $"service create web {parts} --if-not-exists");
         await cluster.SettleAsync();
         foreach (string line in (string[])
         [
@@ -171,6 +170,15 @@ public sealed class RepeatTests
         {
             await RepeatAsync(cluster.Alpha, cluster.Beta, line);
         }
+
+        // Of two services that want the same volumes, one gets them.
+        Outcome[] rivals = await Task.WhenAll(
+            cluster.Alpha.TypeAsync($"service create one {parts}"),
+            cluster.Beta.TypeAsync($"service create other {parts}"));
+        Assert.True(
+            rivals is [{ Code: 0 }, { Code: Busy }] or [{ Code: Busy }, { Code: 0 }],
+            string.Join('\n', rivals.Select(one => one.Text)));
+        _ = Assert.Single(await cluster.HoldersAsync());
     }
 
     private async Task LoseANodeAsync(TestCluster cluster)

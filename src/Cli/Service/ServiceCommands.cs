@@ -77,22 +77,25 @@ internal sealed class ServiceCommands(CompletionNames names)
 
     private static async Task<int> CreateAsync(AdminSession session, ServiceRequest request)
     {
-        ServiceView service;
-        bool isNew = true;
-        try
+        bool mayExist = session.Value(Idempotency.IfNotExists);
+        if ((mayExist ? await FindAsync(session, request.Name) : null) is not { } service)
         {
-            service = await session.Cluster.CallAsync(ServiceApi.CreateService, request, session.Ended);
-        }
-        catch (CommandException refused) when (
-            refused.Reason == Reasons.Exists && session.Value(Idempotency.IfNotExists))
-        {
-            isNew = false;
-            service = await session.Cluster.CallAsync(ServiceApi.Service.For(request.Name), session.Ended);
-            Idempotency.RequireSame($"service {service.Name}", ServiceOptions.DifferencesOf(service, request),
-                "see 'qublk service set --help'");
+            try
+            {
+                service = await session.Cluster.CallAsync(ServiceApi.CreateService, request, session.Ended);
+                return await AnswerAsync(session, isChanged: true, service);
+            }
+            catch (CommandException refused) when (refused.Reason == Reasons.Exists && mayExist)
+            {
+                // A simultaneous command has created it.
+                service =
+                    await session.Cluster.CallAsync(ServiceApi.Service.For(request.Name), session.Ended);
+            }
         }
 
-        return await AnswerAsync(session, isNew, service);
+        Idempotency.RequireSame($"service {service.Name}", ServiceOptions.DifferencesOf(service, request),
+            "see 'qublk service set --help'");
+        return await AnswerAsync(session, isChanged: false, service);
     }
 
     private static Command List() => new Command("list", "List all services").Runs(

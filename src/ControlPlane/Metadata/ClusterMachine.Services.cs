@@ -56,12 +56,13 @@ internal static partial class ClusterMachine
         }
 
         ulong now = state.Revision + 1;
-        return To(state, new ServiceRecord
+        var service = new ServiceRecord
         {
             Name = define.Service, Definition = define.Definition, DefinedAt = now, PlacedAt = now,
             IsPaused = before?.IsPaused ?? false, Departure = before?.Departure,
             HasLeftInOrder = before?.HasLeftInOrder ?? true, Version = now,
-        });
+        };
+        return define.Starts && before is null ? Start(state, service) : To(state, service);
     }
 
     private static Change Start(ClusterState state, ServiceRecord service)

@@ -112,7 +112,12 @@ internal sealed record ServiceRecord
 /// <summary>Adds a stopped service, or replaces the definition of one.</summary>
 /// <param name="Version">The expected version of the record; 0 for a new one.</param>
 internal sealed record DefineService(string Service, ulong Version, ServiceDefinition Definition)
-    : ClusterCommand;
+    : ClusterCommand
+{
+    /// <summary>Whether a new service is started too, so that no other command comes between.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool Starts { get; init; }
+}
 
 /// <summary>Makes the node that has all volumes of a stopped service its host.</summary>
 internal sealed record StartService(string Service, ulong Version) : ClusterCommand;

@@ -20,6 +20,7 @@ internal sealed class ServiceLoop(ClusterAccess cluster)
 
     private readonly SortedDictionary<string, ServiceRunner> _runners = new(StringComparer.Ordinal);
     private readonly SerialQueue _steps = new();
+    private readonly SerialQueue _preparations = new();
     private bool _isRestarting;
 
     private IServiceManager Manager => cluster.Node.ServiceManager;
@@ -31,8 +32,11 @@ internal sealed class ServiceLoop(ClusterAccess cluster)
                 request with { Definition = ServiceRequest.Plain(request.Definition) })));
         routes.MapOrder(NodeRpcs.PrepareFilesystem, async request =>
         {
-            _ = RequestRules.Volume(request.Volume.Volume);
-            if (await Manager.PrepareAsync(request) is { } problem)
+            string volume = request.Volume.Volume;
+            _ = RequestRules.Volume(volume);
+
+            // Two simultaneous creations would both find the volume blank, and format it.
+            if (await _preparations.RunAsync(volume, () => Manager.PrepareAsync(request)) is { } problem)
             {
                 throw CommandException.Unchanged(problem);
             }

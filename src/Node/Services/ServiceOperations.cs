@@ -123,16 +123,10 @@ internal sealed class ServiceOperations(ClusterAccess cluster)
         var define = new DefineService(request.Name, Version: 0, ServiceRequest.Plain(request));
         RequireAccepted(state, define);
         if (!await new ServiceStarter(cluster, request.Name, define.Definition)
-            .TryStartAsync(state, request.Node, CommitAsync))
+            .TryStartAsync(state, request.Node, define with { Starts = true }))
         {
             // This refuses the name, unless the other command's service was deleted again.
             await CreateAsync(request);
-        }
-
-        async Task CommitAsync()
-        {
-            CommandAnswer defined = await cluster.ExecuteAsync(define, default);
-            _ = await cluster.ExecuteAsync(new StartService(request.Name, defined.Revision), default);
         }
     }
 
@@ -142,8 +136,8 @@ internal sealed class ServiceOperations(ClusterAccess cluster)
         ServiceRecord service = ServiceIn(state, name);
         if (service.HostIn(state) is not { } host)
         {
-            if (!await new ServiceStarter(cluster, name, service.Definition).TryStartAsync(
-                state, node, () => cluster.ExecuteAsync(new StartService(name, service.Version), default)))
+            if (!await new ServiceStarter(cluster, name, service.Definition)
+                .TryStartAsync(state, node, new StartService(name, service.Version)))
             {
                 await StartAsync(name, node);
             }

@@ -18,20 +18,20 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
 
     /// <param name="before">The state in which the service had no host.</param>
     /// <param name="wanted">The name of the host; null to choose one.</param>
-    /// <param name="commitAsync">Starts the service, once its volumes are attached.</param>
+    /// <param name="start">Starts the service, once its volumes are attached.</param>
     /// <returns>False if a simultaneous command has started a service of this name instead.</returns>
-    public async Task<bool> TryStartAsync(ClusterState before, string? wanted, Func<Task> commitAsync)
+    public async Task<bool> TryStartAsync(ClusterState before, string? wanted, ClusterCommand start)
     {
         try
         {
-            await StartAsync(wanted, commitAsync);
+            await StartAsync(wanted, start);
             return true;
         }
         catch (CommandException refused) when (refused.Code == ExitCode.Busy)
         {
             bool HasHost(ClusterState state) => state.Service(name)?.HostIn(state) is not null;
             bool HasRival(ClusterState state) => service.Volumes.Any(one =>
-                state.Volume(one.Volume)?.Attachment is { IsTemporary: false } now &&
+                state.Volume(one.Volume)?.Attachment is { IsTemporary: false, Service: null } now &&
                 now.Epoch > before.Volume(one.Volume)?.Epoch);
             if (HasHost(await Polling.AskAsync(
                 () => cluster.Metadata.ReadAsync(), state => !HasHost(state) && HasRival(state), s_rivalPause,
@@ -50,7 +50,7 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
             ? HostsFor(await cluster.ReadAsync(default, QueryTimeout.Short), [], wanted: null) : [host],
         probesAddress);
 
-    private async Task StartAsync(string? wanted, Func<Task> commitAsync)
+    private async Task StartAsync(string? wanted, ClusterCommand start)
     {
         ObservedCluster observed = await cluster.ReadAsync(CancellationToken.None, QueryTimeout.Short);
         VolumeRecord[] volumes =
@@ -83,12 +83,11 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
                 }
             }
 
-            await commitAsync();
+            _ = await cluster.ExecuteAsync(start, default);
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
-            bool isNameTaken = Reasons.Of(failure) == Reasons.Exists;
-            await Task.WhenAll(attached.Select(volume => DetachAsync(volume, host, isNameTaken)))
+            await Task.WhenAll(attached.Select(volume => DetachAsync(volume, host)))
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }
@@ -164,12 +163,11 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
             (problems.Count > 1 ? "; no other node can run the service either" : ""));
     }
 
-    // A simultaneous command may have attached the volume too, and defined or started its service.
-    private async Task DetachAsync(string volume, NodeRecord host, bool isNameTaken)
+    // A simultaneous command may have attached the volume too, and started its service.
+    private async Task DetachAsync(string volume, NodeRecord host)
     {
         ClusterState state = await cluster.Metadata.ReadAsync();
-        if (state.Volume(volume)?.Attachment is { Service: null } now && now.Node == host.Id &&
-            !(isNameTaken && state.ServiceOf(volume) is not null))
+        if (state.Volume(volume)?.Attachment is { Service: null } now && now.Node == host.Id)
         {
             // udev has a new device open for a moment.
             await new Retry(TimeSpan.FromMilliseconds(200), cluster.Time) { Limit = TimeSpan.FromSeconds(3) }

@@ -18,8 +18,7 @@ public sealed class ServiceDepartureTests
         _cluster.Done(ClusterWorld.Volume("v", 1, 2, 3));
         _cluster.Done(new ChangeVolume("v", _cluster.Version("v")) { Standing = VolumeStanding.Ready });
         _cluster.Done(new AttachVolume("v", 1, 1, 0, 0) { Nbd = "" });
-        _cluster.Done(new DefineService("web", 0, new() { Volumes = [new("v", null)] }));
-        _cluster.Done(new StartService("web", Service.Version));
+        _cluster.Done(new DefineService("web", 0, new() { Volumes = [new("v", null)] }) { Starts = true });
         for (int beat = 0; beat < 20; beat++)
         {
             Assert.Null(Beat(hasSpareChecked: false));
