@@ -241,6 +241,13 @@ my sub holders_of {
     return $volume->{attachment} ? ($volume->{attachment}->{node}) : ();
 }
 
+# Such an attachment has no frontend, and gives way to an attach. Older daemons do not tell.
+my sub is_attached_for_job {
+    my ($volume) = @_;
+    my $asked = ($volume->{attachment} // {})->{requested};
+    return $asked && !$asked->{ublk} && !any { defined($asked->{$_}) } qw(nbd vhostUser nvme);
+}
+
 my sub answers {
     my ($cluster, $node) = @_;
     return !!any { $_->{name} eq $node && $_->{isReachable} } $cluster->{nodes}->@*;
@@ -334,6 +341,16 @@ my sub release {
     }
 }
 
+# The job of a copy, and its attachment, end a moment after the volume has its contents.
+my sub attempt_after_job {
+    my @words = @_;
+    for (my $limit = time() + RELEASE_LIMIT_SECONDS; ; sleep(1)) {
+        my ($code, $answer) = attempt(COMMAND_LIMIT_SECONDS, @words);
+        my $may_pass = $code == BUSY && $answer =~ /works on volume|is attached;/;
+        return ($code, $answer) if !$may_pass || time() > $limit;
+    }
+}
+
 my sub aside_name {
     my ($volume) = @_;
     return ($volume->{name} =~ s/\..*//r) . '.deleted-' . substr($volume->{id}, 0, 16);
@@ -364,7 +381,7 @@ my sub delete_volume {
         $name = $aside if $code == 0 || find_volume(cluster(), $aside);
     }
 
-    my ($code, $answer) = attempt(COMMAND_LIMIT_SECONDS, 'volume', 'delete', $name, '--yes', '--if-exists');
+    my ($code, $answer) = attempt_after_job('volume', 'delete', $name, '--yes', '--if-exists');
     my $left = $code && find_volume(cluster(), $name);
     return if !$left || $left->{standing} eq 'deleting';
     qublk('volume', 'rename', $name, $volume->{name}) if $name ne $volume->{name};
@@ -620,13 +637,9 @@ sub rename_volume {
     my $name = volume_name($storeid, $volname);
     cluster_after_copies($name, COMMAND_LIMIT_SECONDS);
     qublk('volume', 'detach', $name);    # Refused while it is in use.
-    my @rename = ('volume', 'rename', $name, volume_name($storeid, $renamed));
-    for (my $limit = time() + RELEASE_LIMIT_SECONDS; ; sleep(1)) {
-        my ($code, $answer) = attempt(COMMAND_LIMIT_SECONDS, @rename);
-        return "$storeid:$renamed" if $code == 0;
-        # The job of a copy ends a moment after the volume has its contents.
-        die "qublk: $answer\n" if $answer !~ /works on volume/ || time() > $limit;
-    }
+    my ($code, $answer) = attempt_after_job('volume', 'rename', $name, volume_name($storeid, $renamed));
+    die "qublk: $answer\n" if $code != 0;
+    return "$storeid:$renamed";
 }
 
 # --- Snapshots, templates and clones ---
@@ -727,7 +740,7 @@ my sub activation {
     my ($name, $here) = ($volume->{name}, $cluster->{node});
     my @attach = ('volume', 'attach', $name, @options);
     my @others = grep { $_ ne $here } holders_of($volume);
-    return \@attach if !@others;
+    return \@attach if !@others || is_attached_for_job($volume);
     return ['volume', 'share', $name, $here] if $whereabouts eq 'arriving';
     die "qublk: volume $name is attached to node $others[0], and its guest does not belong to this host\n"
         if $whereabouts ne 'here';
