@@ -29,8 +29,12 @@ has_point_after() {
     at=$(of_standby pointAt) && [[ -n $at ]] && (($(date --date "$at" +%s) > $1))
 }
 
-# A round that is under way waits or ends, and a new one cannot begin.
+fill_disk() { cat /dev/zero >>"$cluster/2/filler" 2>/dev/null || true; }
+
+# A round that is under way waits or ends, and a new one cannot begin. Each point that expires frees room
+# for another round, so the disk is filled again and again.
 is_stopped() {
+    fill_disk
     [[ $(of_standby problem) == *'has no space'* ]] || (($(of_standby ageSeconds | cut -d. -f1) > 40))
 }
 
@@ -56,7 +60,7 @@ node 2 standby set copy --every 10s
 say "the standby's disk is full"
 [[ $(findmnt --noheadings --output SOURCE --target "$cluster/2") == /dev/vdb ]] || fail 'it is another disk'
 fallocate --length 1G "$cluster/2/filler" 2>/dev/null || true
-cat /dev/zero >>"$cluster/2/filler" 2>/dev/null || true
+fill_disk
 add_file second
 within 120 is_stopped
 node 2 standby list
