@@ -264,6 +264,16 @@ public sealed class ServiceTests
         Assert.Contains("fd00::50", (await cluster.IpAsync(1, "address")).Output);
     });
 
+    [Fact]
+    public Task ACreationCanBeRepeatedWithoutALeader() => ServiceCluster.RunAsync(async cluster =>
+    {
+        await cluster.CreateAsync(cluster.Alpha);
+        await Task.WhenAll(cluster.Beta.KillAsync(), cluster.Gamma.KillAsync());
+        Outcome again = await cluster.Alpha.TypeAsync(
+            $"service create web {string.Join(' ', ServiceCluster.Parts)} --if-not-exists --json");
+        Assert.False(again.Changed(), again.Text);
+    });
+
     // For 'eng/bench service'.
     [Fact(Explicit = true)]
     [Trait("Kind", "Measurement")]
