@@ -16,6 +16,9 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
     private static readonly TimeSpan s_rivalPause = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan s_rivalLimit = TimeSpan.FromSeconds(10);
 
+    // The time from another command's attach until it begins to format. Some refusals come that much later.
+    private static readonly TimeSpan s_formatLimit = TimeSpan.FromSeconds(3);
+
     /// <param name="before">The state in which the service had no host.</param>
     /// <param name="wanted">The name of the host; null to choose one.</param>
     /// <param name="start">Starts the service, once its volumes are attached.</param>
@@ -77,9 +80,7 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
 
                 if (part.Mount is not null)
                 {
-                    _ = await cluster.AskAsync(
-                        host.Id, NodeRpcs.PrepareFilesystem, new(part, await IsStillBlankAsync(volume)),
-                        default);
+                    await PrepareFilesystemAsync(host, volume, part);
                 }
             }
 
@@ -91,6 +92,16 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }
+    }
+
+    // A first attachment may be that of a simultaneous command, which is about to format the volume.
+    private async Task PrepareFilesystemAsync(NodeRecord host, VolumeRecord volume, ServiceVolume part)
+    {
+        var request = new PeerFilesystemRequest(part, await IsStillBlankAsync(volume));
+        bool isFirstAttachment = volume is { Epoch: ClusterRules.EpochsAtOnce, Attachment: not null };
+        _ = await new Retry(s_rivalPause, cluster.Time) { Limit = s_formatLimit }.CallAsync(
+            () => cluster.AskAsync(host.Id, NodeRpcs.PrepareFilesystem, request, default),
+            busy => isFirstAttachment && ExitCodes.Of(busy) == ExitCode.Busy, CancellationToken.None);
     }
 
     private static bool IsBlank(VolumeRecord volume) => volume is { Epoch: 0, Origin: null, Restored: null };

@@ -5,6 +5,8 @@ namespace Ublk.ControlSim;
 /// <summary>Stands for a host's systemd and its addresses, which outlast the daemon.</summary>
 internal sealed class ModelServices(Host host) : IServiceManager
 {
+    public const string NoFilesystem = "the volume has no filesystem, and is not known to be blank";
+
     // The kernel removes an expired address up to a second late.
     private const int LateMs = 1000;
 
@@ -55,8 +57,9 @@ internal sealed class ModelServices(Host host) : IServiceManager
 
     public Task<string?> PrepareAsync(PeerFilesystemRequest request)
     {
-        World.Check<ServiceCheck>().OnPrepared(host, request);
-        return Task.FromResult<string?>(null);
+        ServiceCheck check = World.Check<ServiceCheck>();
+        check.OnPrepared(host, request);
+        return Task.FromResult(check.Unformatted.Contains(request.Volume.Volume) ? NoFilesystem : null);
     }
 
     public Task<string?> InstallAsync(string service, ServiceDefinition? definition)

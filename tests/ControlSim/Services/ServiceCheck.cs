@@ -12,10 +12,18 @@ internal sealed class ServiceCheck(World world) : Check
     /// <summary>What some histories must reach.</summary>
     public static string[] Paths { get; } = [Evicted, Refused, Killed];
 
+    /// <summary>The names of volumes that lack a filesystem. All others count as having one.</summary>
+    public HashSet<string> Unformatted { get; } = new(StringComparer.Ordinal);
+
     public void OnPrepared(Host host, PeerFilesystemRequest request)
     {
-        if (request.IsBlank && host.Daemon!.Volumes.Find(request.Volume.Volume)?.Volume.Epoch >
-            ClusterRules.EpochsAtOnce)
+        if (!request.IsBlank)
+        {
+            return;
+        }
+
+        _ = Unformatted.Remove(request.Volume.Volume);
+        if (host.Daemon!.Volumes.Find(request.Volume.Volume)?.Volume.Epoch > ClusterRules.EpochsAtOnce)
         {
             world.Fail("formats a used volume", $"{request.Volume.Volume} was attached before");
         }

@@ -29,6 +29,7 @@ internal static class ServiceVerbs
     public static Verb[] All { get; } =
     [
         new("service create", 1, CreateAsync),
+        new("service create twice", 1, CreateTwiceAsync),
         new("service move", 3, MoveAsync),
         new("service stop", 1, step => ChangeAsync(
             step, ServiceApi.StopService, new(IsForced: step.Random.OneIn(2)), host => host is null)),
@@ -68,15 +69,37 @@ internal static class ServiceVerbs
         VolumeRecord[] free = [.. step.State.Volumes.Where(one => step.State.ServiceOf(one.Name) is null)];
         uint? host = step.Random.Pick(free).Attachment?.Node;
         VolumeRecord[] volumes = [.. free.Where(one => (one.Attachment?.Node ?? host) == host).TakeLast(2)];
-        string name = $"s-{volumes[0].Name}";
-        _ = await step.CallAsync(ServiceApi.CreateService, new()
-        {
-            Name = name,
-            Volumes = [.. volumes.Select(one => new ServiceVolume(one.Name, $"/srv/{one.Name}"))],
-            Units = [name], Address = $"192.0.2.{volumes[0].Name[1..]}/24",
-        });
+        _ = await step.CallAsync(ServiceApi.CreateService, RequestFor(volumes));
         await step.World.Time.DelayAsync(step.Random.Next(4000));
     }
+
+    // The second command arrives when the first has attached the blank volume, and has yet to format it.
+    private static async Task CreateTwiceAsync(Step step)
+    {
+        await VolumeVerbs.CreateAsync(step);
+        _ = step.World.Check<ServiceCheck>().Unformatted.Add(step.Name);
+        ServiceRequest request = RequestFor([step.Volume]);
+        Task first = step.CallAsync(ServiceApi.CreateService, request);
+        while (!first.IsCompleted && step.State.Volume(step.Name)?.Attachment is null)
+        {
+            _ = await Task.WhenAny(first, step.Cluster.Committed.Next);
+        }
+
+        long beganMs = step.World.NowMs;
+        string? problem = await ExitCodes.ProblemOfAsync(step.CallAsync(ServiceApi.CreateService, request));
+        await first;
+        if (problem?.Contains(ModelServices.NoFilesystem) == true && step.World.NowMs - beganMs < 2000)
+        {
+            step.World.Fail("asks for a filesystem that another command makes", request.Name);
+        }
+    }
+
+    private static ServiceRequest RequestFor(VolumeRecord[] volumes) => new()
+    {
+        Name = $"s-{volumes[0].Name}",
+        Volumes = [.. volumes.Select(one => new ServiceVolume(one.Name, $"/srv/{one.Name}"))],
+        Units = [$"s-{volumes[0].Name}"], Address = $"192.0.2.{volumes[0].Name[1..]}/24",
+    };
 
     private static ServiceRecord Any(Step step) => step.Random.Pick(step.State.Services);
 

@@ -161,6 +161,12 @@ internal sealed class ModelVolumes(Daemon daemon)
             ? new ShareVolume(volume.Name, record, daemon.Time.GetUtcNow().ToUnixTimeMilliseconds())
             : ModelAttachment.CommandOf(daemon, volume, request));
         ModelAttachment begun = Begin(daemon.Log.State.VolumeWithId(volume.Id) ?? volume, request);
+        if (request.IsForService == true)
+        {
+            // The device takes a moment to appear, in which another command can overtake this one.
+            await daemon.Time.DelayAsync(daemon.World.Random.Next(200));
+        }
+
         long limitMs = daemon.World.NowMs + ServeMs;
         daemon.Time.After(ServeMs, begun.Changed.Raise);
         await using CancellationTokenRegistration waking = ended.Register(begun.Changed.Raise);
