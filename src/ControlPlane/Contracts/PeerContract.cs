@@ -223,6 +223,10 @@ internal sealed record AttachmentReport
     /// <summary>Whether it is being resumed after a daemon restart, and is not served yet.</summary>
     public bool IsResuming { get; init; }
 
+    /// <summary>In the answer to an attach: whether that request has made the attachment.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsNew { get; init; }
+
     /// <summary>Whether reads wait for a lease although it is served.</summary>
     public bool LacksLease { get; init; }
 

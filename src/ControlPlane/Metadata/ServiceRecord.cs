@@ -109,7 +109,7 @@ internal sealed record ServiceRecord
         nowMs - FailedAtMs < FailoverRules.QuietMs ? FailedHosts : [];
 }
 
-/// <summary>Adds a stopped service, or replaces the definition of one.</summary>
+/// <summary>Adds a service, or replaces the definition of one.</summary>
 /// <param name="Version">The expected version of the record; 0 for a new one.</param>
 internal sealed record DefineService(string Service, ulong Version, ServiceDefinition Definition)
     : ClusterCommand

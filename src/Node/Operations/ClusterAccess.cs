@@ -373,7 +373,7 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
     /// Attaches a volume for an operator. A job or a snapshot that has attached it for itself, even just
     /// now, continues with the new writer.
     /// </summary>
-    public async Task AttachAsync(
+    public async Task<AttachmentReport> AttachAsync(
         NodeRecord node, PeerAttachRequest request, CancellationToken cancellationToken)
     {
         for (int attempt = 1; ; attempt++)
@@ -385,8 +385,7 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
                 bool mayEnd = (wasTemporary || attempt > 1) && await Node.Levels
                     .AllKnowAsync(ClusterRules.JobsLevel, cancellationToken);
                 await ReleaseAsync(request.Volume, isOwn: mayEnd, cancellationToken);
-                _ = await AskAsync(node.Id, NodeRpcs.Attach, request, cancellationToken);
-                return;
+                return await AskAsync(node.Id, NodeRpcs.Attach, request, cancellationToken);
             }
             catch (CommandException busy) when (busy.Code == ExitCode.Busy && attempt < MaxAttachAttempts)
             {

@@ -69,18 +69,22 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
             {
                 if (volume.Attachment is not { IsTemporary: false })
                 {
-                    attached.Add(volume.Name);
                     var request = new PeerAttachRequest
                     {
                         Volume = volume.Name, IsDevice = hasDevices, Nbd = hasDevices ? null : "",
                         IsForService = true,
                     };
-                    await cluster.AttachAsync(host, request, CancellationToken.None);
+
+                    // Somebody else may have attached it since the read above, and written to it.
+                    if ((await cluster.AttachAsync(host, request, CancellationToken.None)).IsNew)
+                    {
+                        attached.Add(volume.Name);
+                    }
                 }
 
                 if (part.Mount is not null)
                 {
-                    await PrepareFilesystemAsync(host, volume, part);
+                    await PrepareFilesystemAsync(host, volume, part, isOwn: attached.Contains(volume.Name));
                 }
             }
 
@@ -94,21 +98,25 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
         }
     }
 
-    // A first attachment may be that of a simultaneous command, which is about to format the volume.
-    private async Task PrepareFilesystemAsync(NodeRecord host, VolumeRecord volume, ServiceVolume part)
+    // isOwn tells whether this command has made the volume's attachment.
+    private async Task PrepareFilesystemAsync(
+        NodeRecord host, VolumeRecord volume, ServiceVolume part, bool isOwn)
     {
-        var request = new PeerFilesystemRequest(part, await IsStillBlankAsync(volume));
-        bool isFirstAttachment = volume is { Epoch: ClusterRules.EpochsAtOnce, Attachment: not null };
+        var request = new PeerFilesystemRequest(part, isOwn && await IsStillBlankAsync(volume));
+
+        // A first attachment may be that of a simultaneous command, which is about to format the volume.
+        bool mayGetFormatted = !isOwn && volume.Epoch <= ClusterRules.EpochsAtOnce;
         _ = await new Retry(s_rivalPause, cluster.Time) { Limit = s_formatLimit }.CallAsync(
             () => cluster.AskAsync(host.Id, NodeRpcs.PrepareFilesystem, request, default),
-            busy => isFirstAttachment && ExitCodes.Of(busy) == ExitCode.Busy, CancellationToken.None);
+            busy => mayGetFormatted && ExitCodes.Of(busy) == ExitCode.Busy, CancellationToken.None);
     }
 
     private static bool IsBlank(VolumeRecord volume) => volume is { Epoch: 0, Origin: null, Restored: null };
 
-    // Only this command's attach has been given epochs since.
+    // Only one attach has been given epochs since, and no other service has started on that attachment.
     private async Task<bool> IsStillBlankAsync(VolumeRecord volume) => IsBlank(volume) &&
-        NewestOf(volume, await cluster.Metadata.ReadAsync()).Epoch == ClusterRules.EpochsAtOnce;
+        NewestOf(volume, await cluster.Metadata.ReadAsync()) is
+            { Epoch: ClusterRules.EpochsAtOnce, Attachment.Service: null };
 
     // The nodes that may become the host, the best one first.
     private NodeRecord[] HostsFor(ObservedCluster observed, VolumeRecord[] volumes, string? wanted)

@@ -165,7 +165,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
                     await (request.IsShare ? ServedVolume.ShareAsync(host, request, Begin)
                     : ServedVolume.StartAsync(host, request, Begin, cancellationToken));
                 Keep(attachment);
-                return await attachment.ReportAsync();
+                return await attachment.ReportAsync() with { IsNew = true };
             }
             finally
             {

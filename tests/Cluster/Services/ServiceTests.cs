@@ -265,12 +265,31 @@ public sealed class ServiceTests
     });
 
     [Fact]
+    public Task AFailedCreationDetachesOnlyWhatItHasAttached() => ServiceCluster.RunAsync(async cluster =>
+    {
+        TestNode alpha = cluster.Alpha;
+        await alpha.DoAsync("volume", "create", "own", "--size", "16M");
+        string held = cluster[alpha].Held;
+        await File.WriteAllTextAsync(held, "");
+        Task<Outcome> creation = alpha.TypeAsync(
+            "service create web --volume data --volume own --volume wal --unit app --node alpha");
+        await Wait.UntilAsync(() => File.ReadAllText(held).Contains("app", StringComparison.Ordinal));
+        await alpha.DoAsync("volume", "attach", "data", "--node", "alpha", "--nbd");
+        await alpha.DoAsync("volume", "attach", "wal", "--node", "beta", "--nbd");
+        File.Delete(held);
+
+        (await creation).Refused(6, "volume wal is attached");
+        Assert.NotNull((await alpha.VolumeAsync("data"))!.Value.Member("attachment"));
+        Assert.Null((await alpha.VolumeAsync("own"))!.Value.Member("attachment"));
+    });
+
+    [Fact]
     public Task ACreationCanBeRepeatedWithoutALeader() => ServiceCluster.RunAsync(async cluster =>
     {
         await cluster.CreateAsync(cluster.Alpha);
         await Task.WhenAll(cluster.Beta.KillAsync(), cluster.Gamma.KillAsync());
         Outcome again = await cluster.Alpha.TypeAsync(
-            $"service create web {string.Join(' ', ServiceCluster.Parts)} --if-not-exists --json");
+            $"service create web {string.Join(' ', ServiceCluster.Parts)} --if-not-exists --no-wait --json");
         Assert.False(again.Changed(), again.Text);
     });
 

@@ -38,6 +38,9 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
     /// <summary>While this file exists, the unit fails to start.</summary>
     public string Broken => Path.Combine(Home, "broken");
 
+    /// <summary>While this file exists, each systemctl adds a line to it, and waits.</summary>
+    public string Held => Path.Combine(Home, "held");
+
     /// <summary>When the unit was asked to start.</summary>
     public DateTimeOffset[] Starts =>
     [
@@ -67,8 +70,11 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
         await AddUnitAsync("qublk.service", "[Service]\nExecStart=sleep 1d\n");
         await AddUnitAsync(
             AfterDaemon, await File.ReadAllTextAsync($"{Checkout.Root}/deploy/systemd/{AfterDaemon}"));
-        _ = ShellScript.Write(
-            Path.Combine(Home, "systemctl"), $"XDG_RUNTIME_DIR={Home} exec /usr/bin/systemctl --user \"$@\"");
+        _ = ShellScript.Write(Path.Combine(Home, "systemctl"), $"""
+            if [ -e {Held} ]; then echo "$@" >>{Held}; fi
+            while [ -e {Held} ]; do sleep 0.05; done
+            XDG_RUNTIME_DIR={Home} exec /usr/bin/systemctl --user "$@"
+            """);
         _manager = new TestProcess("sh", "-ec", $"exec >>{node.Log} 2>&1; {Boot}")
         {
             Variables =

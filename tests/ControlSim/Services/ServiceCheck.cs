@@ -23,7 +23,8 @@ internal sealed class ServiceCheck(World world) : Check
         }
 
         _ = Unformatted.Remove(request.Volume.Volume);
-        if (host.Daemon!.Volumes.Find(request.Volume.Volume)?.Volume.Epoch > ClusterRules.EpochsAtOnce)
+        if (host.Daemon!.Volumes.Find(request.Volume.Volume) is
+            { Volume.Epoch: > ClusterRules.EpochsAtOnce } or { IsForService: false })
         {
             world.Fail("formats a used volume", $"{request.Volume.Volume} was attached before");
         }

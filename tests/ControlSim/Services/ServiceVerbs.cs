@@ -30,6 +30,7 @@ internal static class ServiceVerbs
     [
         new("service create", 1, CreateAsync),
         new("service create twice", 1, CreateTwiceAsync),
+        new("service create beside an attach", 1, CreateBesideAttachAsync),
         new("service move", 3, MoveAsync),
         new("service stop", 1, step => ChangeAsync(
             step, ServiceApi.StopService, new(IsForced: step.Random.OneIn(2)), host => host is null)),
@@ -92,6 +93,16 @@ internal static class ServiceVerbs
         {
             step.World.Fail("asks for a filesystem that another command makes", request.Name);
         }
+    }
+
+    // The creation has seen a blank volume, but an operator may attach it first, and write to it.
+    private static async Task CreateBesideAttachAsync(Step step)
+    {
+        await VolumeVerbs.CreateAsync(step);
+        ServiceRequest request = RequestFor([step.Volume]) with { Node = step.Node.Name };
+        await Task.WhenAll(
+            step.CallAsync(ServiceApi.CreateService, request),
+            VolumeVerbs.AttachAsync(step, step.Name, takesOver: false));
     }
 
     private static ServiceRequest RequestFor(VolumeRecord[] volumes) => new()

@@ -29,6 +29,8 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
 
     public bool IsReadOnly => request.IsReadOnly;
 
+    public bool IsForService => request.IsForService == true;
+
     /// <summary>False while the request that attaches it may still fail.</summary>
     public bool IsKept { get; set; }
 

@@ -184,7 +184,7 @@ internal sealed class ModelVolumes(Daemon daemon)
         }
 
         begun.IsKept = true;
-        return begun.Report();
+        return begun.Report() with { IsNew = true };
     }
 
     private async Task<Nothing> DetachAsync(PeerDetachRequest request)
