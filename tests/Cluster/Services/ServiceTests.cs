@@ -269,11 +269,12 @@ public sealed class ServiceTests
     {
         TestNode alpha = cluster.Alpha;
         await alpha.DoAsync("volume", "create", "own", "--size", "16M");
-        string held = cluster[alpha].Held;
+        string held = cluster[alpha].Held, calls = cluster[alpha].HeldCalls;
+        await File.WriteAllTextAsync(calls, "");
         await File.WriteAllTextAsync(held, "");
         Task<Outcome> creation = alpha.TypeAsync(
             "service create web --volume data --volume own --volume wal --unit app --node alpha");
-        await Wait.UntilAsync(() => File.ReadAllText(held).Contains("app", StringComparison.Ordinal));
+        await Wait.UntilAsync(() => File.ReadAllText(calls).Contains("app", StringComparison.Ordinal));
         await alpha.DoAsync("volume", "attach", "data", "--node", "alpha", "--nbd");
         await alpha.DoAsync("volume", "attach", "wal", "--node", "beta", "--nbd");
         File.Delete(held);

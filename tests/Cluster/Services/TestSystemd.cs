@@ -38,8 +38,11 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
     /// <summary>While this file exists, the unit fails to start.</summary>
     public string Broken => Path.Combine(Home, "broken");
 
-    /// <summary>While this file exists, each systemctl adds a line to it, and waits.</summary>
+    /// <summary>While this file exists, each systemctl waits.</summary>
     public string Held => Path.Combine(Home, "held");
+
+    /// <summary>The file with the arguments of each systemctl that has waited.</summary>
+    public string HeldCalls => Path.Combine(Home, "held-calls");
 
     /// <summary>When the unit was asked to start.</summary>
     public DateTimeOffset[] Starts =>
@@ -71,7 +74,7 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
         await AddUnitAsync(
             AfterDaemon, await File.ReadAllTextAsync($"{Checkout.Root}/deploy/systemd/{AfterDaemon}"));
         _ = ShellScript.Write(Path.Combine(Home, "systemctl"), $"""
-            if [ -e {Held} ]; then echo "$@" >>{Held}; fi
+            if [ -e {Held} ]; then echo "$@" >>{HeldCalls}; fi
             while [ -e {Held} ]; do sleep 0.05; done
             XDG_RUNTIME_DIR={Home} exec /usr/bin/systemctl --user "$@"
             """);
