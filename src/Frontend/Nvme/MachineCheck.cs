@@ -9,23 +9,33 @@ internal sealed class MachineCheck
     private uint _namespace;
     private NvmeMachine? _recorded;
     private NvmeMachine? _known;
+    private (Guid Id, string Address)? _learned;
 
-    /// <summary>The latest news for the metadata; null for none. Any thread.</summary>
-    public NvmeSighting? Sighting { get; private set; }
+    /// <summary>
+    /// The news for the metadata, oldest first, because one may be all that links the next to the machine.
+    /// Any thread.
+    /// </summary>
+    public IReadOnlyList<NvmeSighting> Sightings { get; private set; } = [];
 
     public void Follow(NvmeExport? export)
     {
         (uint namespaceId, NvmeMachine? recorded) = (export?.Namespace ?? 0, export?.Machine);
+        if (namespaceId == _namespace && ReferenceEquals(recorded, _recorded))
+        {
+            return;
+        }
 
         // Restored metadata may have forgotten the machine, and must be told again.
-        if (namespaceId != _namespace || (_recorded is not null && recorded is null))
+        if (namespaceId != _namespace || recorded is null)
         {
-            (_namespace, _recorded, _known, Sighting) = (namespaceId, recorded, recorded, null);
+            (_namespace, _learned, Sightings) = (namespaceId, null, []);
         }
-        else if (!ReferenceEquals(recorded, _recorded))
+
+        IReadOnlyList<NvmeSighting> kept = Sightings;
+        (_recorded, _known, Sightings) = (recorded, recorded, []);
+        foreach (NvmeSighting seen in kept)
         {
-            _recorded = recorded;
-            _known = Sighting is null ? recorded : NvmeMachine.After(recorded, Sighting);
+            Add(seen);
         }
     }
 
@@ -37,11 +47,19 @@ internal sealed class MachineCheck
     /// <param name="rival">See <see cref="NvmeSighting.Rival"/>.</param>
     public void Learn(NvmeConnect connect, bool isServed, string? rival = null)
     {
-        bool isNews = rival is not null || (Sighting?.Id, Sighting?.Address) != connect.Origin;
-        if (isNews && (isServed || _known is not null))
+        if ((rival is not null || _learned != connect.Origin) && (isServed || _known is not null))
         {
-            Sighting = new(_namespace, connect.Origin.Id, connect.Origin.Address, rival);
-            _known = NvmeMachine.After(_known, Sighting);
+            _learned = connect.Origin;
+            Add(new(_namespace, connect.Origin.Id, connect.Origin.Address, rival));
+        }
+    }
+
+    private void Add(NvmeSighting seen)
+    {
+        NvmeMachine after = NvmeMachine.After(_known, seen);
+        if (after != _known)
+        {
+            (_known, Sightings) = (after, NvmeMachine.With(Sightings, seen));
         }
     }
 }

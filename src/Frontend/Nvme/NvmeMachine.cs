@@ -37,6 +37,6 @@ public sealed record NvmeMachine(
     public bool Admits(Guid id, string address) => !Rivals.Contains(address, StringComparer.Ordinal) &&
         (Ids.Contains(id) || Addresses.Contains(address, StringComparer.Ordinal));
 
-    private static IReadOnlyList<T> With<T>(IReadOnlyList<T> list, T entry) =>
+    internal static IReadOnlyList<T> With<T>(IReadOnlyList<T> list, T entry) =>
         list.Contains(entry) ? list : [.. list.TakeLast(MaxEntries - 1), entry];
 }

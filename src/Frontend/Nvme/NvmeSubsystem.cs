@@ -30,8 +30,8 @@ public sealed class NvmeSubsystem(INvmeVolume volume) : IBlockCompletion
     /// <summary>Null while the host is not connected. Any thread.</summary>
     public NvmePath? Path { get; private set; }
 
-    /// <inheritdoc cref="MachineCheck.Sighting"/>
-    public NvmeSighting? Sighting => _machines.Sighting;
+    /// <inheritdoc cref="MachineCheck.Sightings"/>
+    public IReadOnlyList<NvmeSighting> Sightings => _machines.Sightings;
 
     /// <summary>Whether the host is connected, or has left requests behind.</summary>
     public bool IsInUse => Path is not null || _draining.Count > 0;

@@ -252,10 +252,43 @@ public sealed class NvmePathTests : IDisposable
     }
 
     [Fact]
+    public void AHostMayChangeItsAddressAndThenItsIdentifierBeforeEitherIsRecorded()
+    {
+        RigConnection Visit(Guid id, string address)
+        {
+            _rig.Pass(10);
+            RigConnection admin = _rig.Dial(address).Initialize(), io = _rig.Dial(address).Initialize();
+            NvmeCall From(NvmeCall call) =>
+                call with { Data = (byte[])[.. id.ToByteArray(), .. call.Data.Span[16..]] };
+            ulong controller = admin.Ask(From(NvmeCall.Connect(Name, Host, null, 2000))).Result;
+            _ = admin.Ask(Configure(1));
+            Answer answer = io.Ask(From(NvmeCall.Connect(Name, Host, (ushort)controller, 0)));
+            Assert.Equal(NvmeStatus.Success, answer.Status);
+            return io;
+        }
+
+        _rig.Open();
+        _ = Visit(Guid.Empty, "192.0.2.1");
+        _ = Visit(Guid.Empty, "192.0.2.2");
+        RigConnection last = Visit(Guid.AllBitsSet, "192.0.2.2");
+        for (int left = 3; left > 0; left--)
+        {
+            IReadOnlyList<NvmeSighting> news = _rig.Subsystem.Sightings;
+            Assert.Equal(left, news.Count);
+            _rig.Export = _rig.Export! with { Machine = NvmeMachine.After(_rig.Export.Machine, news[0]) };
+            _rig.Pass(0.5);
+            Assert.False(last.IsEnded);
+        }
+
+        Assert.Empty(_rig.Subsystem.Sightings);
+        _ = Visit(Guid.Empty, "192.0.2.3");
+    }
+
+    [Fact]
     public void AMachineThatWaitsAtAnotherNodeIsGoneBeforeThatServes()
     {
         (_, RigConnection io) = _rig.Connect();
-        Assert.Null(_rig.Subsystem.Sighting);
+        Assert.Empty(_rig.Subsystem.Sightings);
         _rig.Export = _rig.Export! with { Machine = new([Guid.AllBitsSet], ["192.0.2.2"], []) };
         _rig.Open();
         Assert.True(io.IsEnded);

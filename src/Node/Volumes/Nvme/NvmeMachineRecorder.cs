@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Metadata.Nvme;
+using Ublk.Frontend.Nvme;
 
 namespace Ublk.Node.Volumes.Nvme;
 
@@ -68,29 +69,32 @@ internal sealed class NvmeMachineRecorder(VolumeServices host)
 
     private async Task<bool> TryRecordAsync(NvmeVolume volume, CancellationToken ending)
     {
-        if (volume.Subsystem.Sighting is not { } seen || ReferenceEquals(seen, volume.RecordedSighting))
+        if (host.Metadata.State.VolumeWithId(volume.Id) is not { } record)
+        {
+            return true;
+        }
+
+        NvmeSighting? seen = volume.Subsystem.Sightings.FirstOrDefault(one =>
+            !ReferenceEquals(one, volume.RecordedSighting) &&
+            NvmeRules.AfterSighting(record, one) is not null);
+        if (seen is null)
         {
             return true;
         }
 
         try
         {
-            if (host.Metadata.State.VolumeWithId(volume.Id) is { } record &&
-                NvmeRules.AfterSighting(record, seen) is not null)
+            var command = new RecordNvmeMachine(record.Name, seen) { VolumeId = record.Id };
+            if (!host.Nvme.HasLeader ||
+                !await host.Nvme.Levels.AllKnowAsync(CommandLevels.Of(command), ending) ||
+                (await host.Metadata.ExecuteAsync(command, ending)).Status != CommandStatus.Done)
             {
-                var command = new RecordNvmeMachine(record.Name, seen) { VolumeId = record.Id };
-                if (!host.Nvme.HasLeader ||
-                    !await host.Nvme.Levels.AllKnowAsync(CommandLevels.Of(command), ending) ||
-                    (await host.Metadata.ExecuteAsync(command, ending)).Status != CommandStatus.Done)
-                {
-                    return false;
-                }
-
-                string text = $"its NVMe host is the machine at {seen.Address}" +
-                    (seen.Rival is null ? "" : $", and not that at {seen.Rival}");
-                VolumeLog.Said(host.Log, LogLevel.Information, record.Name, "nvme-machine", text);
+                return false;
             }
 
+            string text = $"its NVMe host is the machine at {seen.Address}" +
+                (seen.Rival is null ? "" : $", and not that at {seen.Rival}");
+            VolumeLog.Said(host.Log, LogLevel.Information, record.Name, "nvme-machine", text);
             volume.RecordedSighting = seen;
             return true;
         }
