@@ -49,8 +49,7 @@ internal sealed class BlockingHost(EndPoint node, Guid id = default, IPAddress? 
     public (int Status, ushort Controller) TryConnect(string subsystem, string host, ushort? controller)
     {
         _ = Exchange(Calls.Greeting(), new byte[128]);
-        NvmeCall call = NvmeCall.Connect(subsystem, host, controller, 0);
-        call = call with { Data = (byte[])[.. id.ToByteArray(), .. call.Data.Span[16..]] };
+        NvmeCall call = Calls.WithHostId(NvmeCall.Connect(subsystem, host, controller, 0), id);
         byte[] answer = Exchange(call.Encode(0), new byte[24]);
         return (BitConverter.ToUInt16(answer, 22) >> 1, BitConverter.ToUInt16(answer, 8));
     }

@@ -22,6 +22,9 @@ internal static class Calls
     public static NvmeCall Negotiate { get; } =
         Authenticate([0, 0, 0, 0, 9, 0, 0, 1, 1, 0, 1, 1, 1, .. new byte[59]]);
 
+    public static NvmeCall WithHostId(NvmeCall connect, Guid id) =>
+        connect with { Data = (byte[])[.. id.ToByteArray(), .. connect.Data.Span[16..]] };
+
     public static NvmeCall Configure(uint value) => new(NvmeCall.Fabrics, 0, 0x14ul << 32, value);
 
     public static NvmeCall Authenticate(byte[] message) => new(NvmeCall.Fabrics, 5) { Data = message };

@@ -258,11 +258,9 @@ public sealed class NvmePathTests : IDisposable
         {
             _rig.Pass(10);
             RigConnection admin = _rig.Dial(address).Initialize(), io = _rig.Dial(address).Initialize();
-            NvmeCall From(NvmeCall call) =>
-                call with { Data = (byte[])[.. id.ToByteArray(), .. call.Data.Span[16..]] };
-            ulong controller = admin.Ask(From(NvmeCall.Connect(Name, Host, null, 2000))).Result;
+            ulong controller = admin.Ask(WithHostId(NvmeCall.Connect(Name, Host, null, 2000), id)).Result;
             _ = admin.Ask(Configure(1));
-            Answer answer = io.Ask(From(NvmeCall.Connect(Name, Host, (ushort)controller, 0)));
+            Answer answer = io.Ask(WithHostId(NvmeCall.Connect(Name, Host, (ushort)controller, 0), id));
             Assert.Equal(NvmeStatus.Success, answer.Status);
             return io;
         }
