@@ -12,6 +12,7 @@ internal sealed class ContentsCheck(World world) : Check
     private readonly Dictionary<SnapshotKey, ModelImage> _snapshots = [];
     private readonly HashSet<string> _unflushed = new(StringComparer.Ordinal);
     private readonly HashSet<string> _keptAsItIs = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _keptAndNotAdopted = new(StringComparer.Ordinal);
     private readonly List<ModelImage> _images = [];
     private readonly Dictionary<string, long> _writtenAtMs = new(StringComparer.Ordinal);
     private int _disturbances = world.Random.Next(8);
@@ -154,6 +155,7 @@ internal sealed class ContentsCheck(World world) : Check
                 break;
             case ResolveVolumes { Keeps: true } when old.IsPaused:
                 _ = _keptAsItIs.Add(now.Id);
+                _ = _keptAndNotAdopted.Add(now.Id);
                 break;
             case AcceptLoss when now.Unavailability is null:
                 OnLoss(cluster, now);
@@ -161,13 +163,14 @@ internal sealed class ContentsCheck(World world) : Check
         }
     }
 
-    // The operator is warned of an unfinished resync or round. Older releases remember no restore.
+    // The operator is warned of an unfinished resync or round, and that a kept volume may be partly written.
+    // Older releases remember no restore.
     private void OnLoss(Cluster cluster, VolumeRecord volume)
     {
         ModelReplica best = CopyCheck.GroupOf(cluster, volume)
             .MaxBy(one => (one.IsWhole, one.Position.Epoch, one.Position.Sequence))!;
         var left = Contents.Of(best.Blocks);
-        bool isWarned = !best.IsWhole ||
+        bool isWarned = !best.IsWhole || _keptAsItIs.Contains(volume.Id) ||
             (volume.Common is { } last && best.Position.Sequence < SnapshotRules.Mark(last.OwnMark).Sequence);
         if (!isWarned && !cluster.HasOlderNode && !_states[volume.Id].Exists(one => one.Contents == left))
         {
@@ -190,7 +193,8 @@ internal sealed class ContentsCheck(World world) : Check
     // The operator is warned that it may be partly written. What a clone holds is known once it has a writer.
     private void AdoptIfKept(Cluster cluster, string volume)
     {
-        if (cluster.Truths[volume] is { IsOpen: false, Stamps: var stamps } && _keptAsItIs.Remove(volume))
+        if (cluster.Truths[volume] is { IsOpen: false, Stamps: var stamps } &&
+            _keptAndNotAdopted.Remove(volume))
         {
             Add(volume, Contents.Of(stamps));
         }
