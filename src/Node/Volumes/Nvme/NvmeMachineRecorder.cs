@@ -69,7 +69,8 @@ internal sealed class NvmeMachineRecorder(VolumeServices host)
 
     private async Task<bool> TryRecordAsync(NvmeVolume volume, CancellationToken ending)
     {
-        if (host.Metadata.State.VolumeWithId(volume.Id) is not { } record)
+        if (volume.Subsystem.Sightings.Count == 0 ||
+            host.Metadata.State.VolumeWithId(volume.Id) is not { } record)
         {
             return true;
         }
