@@ -60,6 +60,9 @@ internal sealed record PeerDetachRequest(string Volume, bool IsForced)
     /// <summary>Whether to spare an attachment with a frontend: the order may arrive late.</summary>
     public bool IsOnlyTemporary { get; init; }
 
+    /// <summary>Whether to spare an attachment that was not made for a service.</summary>
+    public bool IsOnlyForService { get; init; }
+
     /// <summary>Whether the volume is shared, and the other node keeps it.</summary>
     public bool IsUnshare { get; init; }
 }

@@ -153,5 +153,7 @@ internal sealed record PeerServiceRequest(string Service, ServiceDefinition Defi
 internal sealed record ServiceFitness(string? Problem = null);
 
 /// <summary>Asks a node to make sure that a volume which is attached there can be mounted.</summary>
-/// <param name="IsBlank">Whether the volume has never been written, and so may be formatted.</param>
-internal sealed record PeerFilesystemRequest(ServiceVolume Volume, bool IsBlank);
+/// <param name="BlankId">
+/// The volume's ID if it was blank before the sender attached it, and so may be formatted; null otherwise.
+/// </param>
+internal sealed record PeerFilesystemRequest(ServiceVolume Volume, string? BlankId);

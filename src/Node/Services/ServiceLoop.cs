@@ -36,7 +36,7 @@ internal sealed class ServiceLoop(ClusterAccess cluster)
             _ = RequestRules.Volume(volume);
 
             // Two simultaneous creations would both find the volume blank, and format it.
-            if (await _preparations.RunAsync(volume, () => Manager.PrepareAsync(request)) is { } problem)
+            if (await _preparations.RunAsync(volume, () => PrepareAsync(request)) is { } problem)
             {
                 throw CommandException.Unchanged(problem);
             }
@@ -91,6 +91,16 @@ internal sealed class ServiceLoop(ClusterAccess cluster)
     }
 
     // Returns the tasks after each of which another step is due.
+    // A blank volume is still blank if it has had only one attachment, on which no service has started.
+    private async Task<string?> PrepareAsync(PeerFilesystemRequest request)
+    {
+        bool isBlank = request.BlankId is not null &&
+            (await cluster.Metadata.ReadAsync()).Volume(request.Volume.Volume) is
+                { Epoch: ClusterRules.EpochsAtOnce, Attachment.Service: null } now &&
+            now.Id == request.BlankId;
+        return await Manager.PrepareAsync(request.Volume, isBlank);
+    }
+
     private async Task<Task[]> StepAsync(CancellationToken ending)
     {
         foreach (ServiceRecord service in cluster.Metadata.State.Services.Where(

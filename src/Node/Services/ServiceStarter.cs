@@ -9,7 +9,7 @@ namespace Ublk.Node.Services;
 
 /// <summary>
 /// Brings the volumes of a service that has no host to one node, with a filesystem for each mount point. If
-/// that fails, it detaches what it has attached.
+/// that fails, it detaches what it knows that it has attached.
 /// </summary>
 internal sealed class ServiceStarter(ClusterAccess cluster, string name, ServiceDefinition service)
 {
@@ -102,7 +102,7 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
     private async Task PrepareFilesystemAsync(
         NodeRecord host, VolumeRecord volume, ServiceVolume part, bool isOwn)
     {
-        var request = new PeerFilesystemRequest(part, isOwn && await IsStillBlankAsync(volume));
+        var request = new PeerFilesystemRequest(part, isOwn && IsBlank(volume) ? volume.Id : null);
 
         // A first attachment may be that of a simultaneous command, which is about to format the volume.
         bool mayGetFormatted = !isOwn && volume.Epoch <= ClusterRules.EpochsAtOnce;
@@ -112,11 +112,6 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
     }
 
     private static bool IsBlank(VolumeRecord volume) => volume is { Epoch: 0, Origin: null, Restored: null };
-
-    // Only one attach has been given epochs since, and no other service has started on that attachment.
-    private async Task<bool> IsStillBlankAsync(VolumeRecord volume) => IsBlank(volume) &&
-        NewestOf(volume, await cluster.Metadata.ReadAsync()) is
-            { Epoch: ClusterRules.EpochsAtOnce, Attachment.Service: null };
 
     // The nodes that may become the host, the best one first.
     private NodeRecord[] HostsFor(ObservedCluster observed, VolumeRecord[] volumes, string? wanted)
@@ -186,12 +181,14 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
     private async Task DetachAsync(string volume, NodeRecord host)
     {
         ClusterState state = await cluster.Metadata.ReadAsync();
-        if (state.Volume(volume)?.Attachment is { Service: null } now && now.Node == host.Id)
+        if (state.Volume(volume)?.Attachment is { Service: null })
         {
+            var request = new PeerDetachRequest(volume, IsForced: false) { IsOnlyForService = true };
+
             // udev has a new device open for a moment.
             await new Retry(TimeSpan.FromMilliseconds(200), cluster.Time) { Limit = TimeSpan.FromSeconds(3) }
                 .CallAsync(
-                    () => cluster.DetachAsync(volume, now, isForced: false, CancellationToken.None),
+                    () => cluster.AskAsync(host.Id, NodeRpcs.Detach, request, CancellationToken.None),
                     busy => ExitCodes.Of(busy) == ExitCode.Busy, CancellationToken.None);
         }
     }

@@ -151,6 +151,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
                         end.AdviceFor(request.Volume));
                 }
 
+                AttachmentRules.RequireNoCreation(host.Metadata.State, request, there.IsForService);
                 bool isTaken = AttachmentRules.KeepsClients(request) &&
                     await TryTakeFromPartnerAsync(request.Volume, cancellationToken);
                 return isTaken || there.IsAs(request) ? await there.ReportAsync()
@@ -177,7 +178,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     /// <param name="request">The volume, and whether to use force.</param>
     public Task DetachAsync(PeerDetachRequest request) => _changes.RunAsync(request.Volume, async () =>
     {
-        if (Find(request.Volume) is { } there &&
+        if (Find(request.Volume) is { } there && (!request.IsOnlyForService || there.IsForService) &&
             (!request.IsOnlyTemporary || there.IsAs(new PeerAttachRequest { Volume = request.Volume })))
         {
             AttachmentRules.RequireNoService(host.Metadata.State.Volume(request.Volume));

@@ -64,6 +64,9 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
 
     public bool HasNvmeHost => _nvme is not null;
 
+    /// <inheritdoc cref="PeerAttachRequest.IsForService"/>
+    public bool IsForService => _request.IsForService == true;
+
     /// <inheritdoc cref="LocalWriter.Loss"/>
     public string? Loss => _local.Loss;
 

@@ -55,11 +55,15 @@ internal sealed class ModelServices(Host host) : IServiceManager
     public Task<string?> UnfitnessAsync(PeerServiceRequest request) =>
         Task.FromResult(LacksUnit || !host.HasDevices ? "lacks the unit or the driver" : null);
 
-    public Task<string?> PrepareAsync(PeerFilesystemRequest request)
+    public Task<string?> PrepareAsync(ServiceVolume part, bool isBlank)
     {
         ServiceCheck check = World.Check<ServiceCheck>();
-        check.OnPrepared(host, request);
-        return Task.FromResult(check.Unformatted.Contains(request.Volume.Volume) ? NoFilesystem : null);
+        if (isBlank)
+        {
+            check.OnFormatted(host, part.Volume);
+        }
+
+        return Task.FromResult(check.Unformatted.Contains(part.Volume) ? NoFilesystem : null);
     }
 
     public Task<string?> InstallAsync(string service, ServiceDefinition? definition)

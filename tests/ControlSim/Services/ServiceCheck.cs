@@ -15,18 +15,13 @@ internal sealed class ServiceCheck(World world) : Check
     /// <summary>The names of volumes that lack a filesystem. All others count as having one.</summary>
     public HashSet<string> Unformatted { get; } = new(StringComparer.Ordinal);
 
-    public void OnPrepared(Host host, PeerFilesystemRequest request)
+    public void OnFormatted(Host host, string volume)
     {
-        if (!request.IsBlank)
+        _ = Unformatted.Remove(volume);
+        if (host.Daemon!.Volumes.Find(volume) is
+            { Volume.Epoch: > ClusterRules.EpochsAtOnce } or { HasOtherUser: true })
         {
-            return;
-        }
-
-        _ = Unformatted.Remove(request.Volume.Volume);
-        if (host.Daemon!.Volumes.Find(request.Volume.Volume) is
-            { Volume.Epoch: > ClusterRules.EpochsAtOnce } or { IsForService: false })
-        {
-            world.Fail("formats a used volume", $"{request.Volume.Volume} was attached before");
+            world.Fail("formats a used volume", $"{volume} was attached before");
         }
     }
 

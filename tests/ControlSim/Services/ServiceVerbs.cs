@@ -81,11 +81,7 @@ internal static class ServiceVerbs
         _ = step.World.Check<ServiceCheck>().Unformatted.Add(step.Name);
         ServiceRequest request = RequestFor([step.Volume]);
         Task first = step.CallAsync(ServiceApi.CreateService, request);
-        while (!first.IsCompleted && step.State.Volume(step.Name)?.Attachment is null)
-        {
-            _ = await Task.WhenAny(first, step.Cluster.Committed.Next);
-        }
-
+        await AwaitAttachmentAsync(step, first);
         long beganMs = step.World.NowMs;
         string? problem = await ExitCodes.ProblemOfAsync(step.CallAsync(ServiceApi.CreateService, request));
         await first;
@@ -95,14 +91,26 @@ internal static class ServiceVerbs
         }
     }
 
-    // The creation has seen a blank volume, but an operator may attach it first, and write to it.
+    // The creation has seen a blank volume, but an operator may attach it too, and write to it.
     private static async Task CreateBesideAttachAsync(Step step)
     {
         await VolumeVerbs.CreateAsync(step);
         ServiceRequest request = RequestFor([step.Volume]) with { Node = step.Node.Name };
-        await Task.WhenAll(
-            step.CallAsync(ServiceApi.CreateService, request),
-            VolumeVerbs.AttachAsync(step, step.Name, takesOver: false));
+        Task creation = step.CallAsync(ServiceApi.CreateService, request);
+        if (step.Random.OneIn(2))
+        {
+            await AwaitAttachmentAsync(step, creation);
+        }
+
+        await Task.WhenAll(creation, VolumeVerbs.AttachAsync(step, step.Name, takesOver: false));
+    }
+
+    private static async Task AwaitAttachmentAsync(Step step, Task creation)
+    {
+        while (!creation.IsCompleted && step.State.Volume(step.Name)?.Attachment is null)
+        {
+            _ = await Task.WhenAny(creation, step.Cluster.Committed.Next);
+        }
     }
 
     private static ServiceRequest RequestFor(VolumeRecord[] volumes) => new()

@@ -31,6 +31,9 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
 
     public bool IsForService => request.IsForService == true;
 
+    /// <summary>Whether anybody but the creation of a service was told that it may use the volume.</summary>
+    public bool HasOtherUser { get; set; } = request.IsForService != true;
+
     /// <summary>False while the request that attaches it may still fail.</summary>
     public bool IsKept { get; set; }
 

@@ -132,6 +132,7 @@ internal sealed class ModelVolumes(Daemon daemon)
         Follow();
         if (Find(request.Volume) is { } there)
         {
+            AttachmentRules.RequireNoCreation(daemon.Log.State, request, there.IsForService);
             if (AttachmentRules.KeepsClients(request) &&
                 there.Volume is { Sharing.Standby.Node: var standby } shared)
             {
@@ -140,8 +141,14 @@ internal sealed class ModelVolumes(Daemon daemon)
                 return there.Report();
             }
 
-            return there.IsAs(request) ? there.Report() : throw new CommandException(
-                ExitCode.Busy, $"volume {request.Volume} is attached here with different options");
+            if (!there.IsAs(request))
+            {
+                throw new CommandException(
+                    ExitCode.Busy, $"volume {request.Volume} is attached here with different options");
+            }
+
+            there.HasOtherUser |= request.IsForService != true;
+            return there.Report();
         }
 
         if (request.IsDevice && !daemon.Host.HasDevices)
@@ -189,8 +196,10 @@ internal sealed class ModelVolumes(Daemon daemon)
 
     private async Task<Nothing> DetachAsync(PeerDetachRequest request)
     {
-        if (Find(request.Volume) is { } there && (!request.IsOnlyTemporary || !there.HasFrontend))
+        if (Find(request.Volume) is { } there && (!request.IsOnlyForService || there.IsForService) &&
+            (!request.IsOnlyTemporary || !there.HasFrontend))
         {
+            AttachmentRules.RequireNoService(daemon.Log.State.Volume(request.Volume));
             string? problem = request switch
             {
                 { IsUnshare: true } => SharingRules.ProblemOfUnsharing(daemon.Log.State, there.Volume, Node),

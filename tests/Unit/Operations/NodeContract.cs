@@ -18,6 +18,7 @@ internal sealed class NodeContract(IClusterNode asker, TimeProvider time)
     private const long SizeBytes = 16 << 10;
 
     private static readonly PeerAttachRequest s_plain = new() { Volume = Name };
+    private static readonly PeerAttachRequest s_forService = s_plain with { IsForService = true };
 
     private VolumeRecord Volume => asker.Metadata.State.Volume(Name)!;
 
@@ -53,14 +54,16 @@ internal sealed class NodeContract(IClusterNode asker, TimeProvider time)
     {
         await AskAsync(3, NodeRpcs.Scrub, new(Name), ExitCode.NotFound);
         await AskAsync(3, NodeRpcs.Detach, new(Name, false));
-        await AskAsync(1, NodeRpcs.Attach, s_plain);
-        await AskAsync(1, NodeRpcs.Attach, s_plain);
-        await AskAsync(1, NodeRpcs.Attach, s_plain with { Nbd = "" }, ExitCode.Busy);
+        await AskAsync(1, NodeRpcs.Attach, s_forService);
+        await AskAsync(1, NodeRpcs.Attach, s_forService);
+        await AskAsync(1, NodeRpcs.Attach, s_plain, ExitCode.Busy);
+        await AskAsync(1, NodeRpcs.Attach, s_forService with { Nbd = "" }, ExitCode.Busy);
         await AskAsync(3, NodeRpcs.Attach, s_plain, ExitCode.Busy);
         await AskAsync(1, NodeRpcs.Scrub, new(Name));
         await ExpectAsync(1, "replica 1 lacks 0 in epoch 1; Serving 1 settled leased clean InSync InSync");
         await AskAsync(3, NodeRpcs.Attach, s_plain with { Nbd = "", TakesOver = true });
         await AskAsync(3, NodeRpcs.Detach, new(Name, true) { IsOnlyTemporary = true });
+        await AskAsync(3, NodeRpcs.Detach, new(Name, true) { IsOnlyForService = true });
         await ExpectAsync(1, "replica 1 lacks 0 in epoch 17");
         await ExpectAsync(3, "Serving 1 settled leased InSync InSync");
         await AskAsync(3, NodeRpcs.Detach, new(Name, false));
@@ -73,6 +76,7 @@ internal sealed class NodeContract(IClusterNode asker, TimeProvider time)
         await ExpectAsync(3, "replica 3 FileMissing");
         await AskAsync(3, NodeRpcs.MakeReplica, Making(3, isFirst: false));
         await ExpectAsync(3, "replica 3 lacks 1 in epoch 0");
+        await AskAsync(3, NodeRpcs.Attach, s_plain);
         await AskAsync(3, NodeRpcs.Attach, s_plain);
         await ExpectAsync(3, "replica 3 lacks 0 in epoch 33; Serving 1 settled leased InSync InSync InSync");
         var group = new GroupRecord([2, 3], 2);

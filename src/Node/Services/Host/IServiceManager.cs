@@ -30,7 +30,8 @@ internal interface IServiceManager
     Task<string?> UnfitnessAsync(PeerServiceRequest request);
 
     /// <summary>Makes sure that an attached volume has a filesystem, and is mounted nowhere else.</summary>
-    Task<string?> PrepareAsync(PeerFilesystemRequest request);
+    /// <param name="isBlank">Whether the volume has never been written, and so may be formatted.</param>
+    Task<string?> PrepareAsync(ServiceVolume part, bool isBlank);
 
     /// <summary>Writes or replaces the units of a service that is not started; null removes them.</summary>
     Task<string?> InstallAsync(string service, ServiceDefinition? definition);

@@ -49,9 +49,9 @@ internal sealed class ServiceMounts(VolumeRunDirectory run, Systemctl programs, 
     }
 
     /// <inheritdoc cref="IServiceManager.PrepareAsync"/>
-    public async Task<string?> PrepareAsync(PeerFilesystemRequest request)
+    public async Task<string?> PrepareAsync(ServiceVolume part, bool isBlank)
     {
-        (string volume, string? mount) = request.Volume;
+        (string volume, string? mount) = part;
         if (run.LinkedDeviceOf(volume) is not { } device)
         {
             return $"volume {volume} has no device; see 'qublk volume explain {volume}'";
@@ -59,7 +59,7 @@ internal sealed class ServiceMounts(VolumeRunDirectory run, Systemctl programs, 
 
         if (MountInfo.All().FirstOrDefault(one => one.Source == device) is { } mounted)
         {
-            return IsInPlace(request.Volume) ? null
+            return IsInPlace(part) ? null
                 : $"volume {volume} is mounted at {mounted.Target}, not at {mount}; unmount it first";
         }
 
@@ -67,7 +67,7 @@ internal sealed class ServiceMounts(VolumeRunDirectory run, Systemctl programs, 
         ChildResult probe = await programs.RunAsync(
             ["blkid", "--probe", "--output", "export", device], Systemctl.Limit);
         string[] found = probe.Output.Split('\n');
-        if (probe.ExitCode == NothingFound && probe.Error == "" && request.IsBlank)
+        if (probe.ExitCode == NothingFound && probe.Error == "" && isBlank)
         {
             ChildResult made = await programs.RunAsync(
                 ["mkfs.ext4", "-q", "-E", "nodiscard", device], NodeRpcs.PrepareFilesystem.Limit);

@@ -44,7 +44,7 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
     public Task<string?> UnfitnessAsync(PeerServiceRequest request) =>
         ProblemOfAsync(FindUnfitnessAsync(request));
 
-    public Task<string?> PrepareAsync(PeerFilesystemRequest request) => Mounts.PrepareAsync(request);
+    public Task<string?> PrepareAsync(ServiceVolume part, bool isBlank) => Mounts.PrepareAsync(part, isBlank);
 
     public Task<string?> InstallAsync(string service, ServiceDefinition? definition) =>
         ProblemOfAsync(WriteUnitsAsync(service, definition));
