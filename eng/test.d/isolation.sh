@@ -31,6 +31,15 @@ begin_isolation() {
     end_step
 }
 
+# thaw DEVICE: a frozen filesystem outlives its mounts, and so does a killed process that waits for it.
+thaw() {
+    local place
+    compgen -G "/sys/fs/*/${1##*/}" >/dev/null || return 0
+    place=$(mktemp -d -p "$scratch")
+    # shellcheck disable=SC2016 # The inner shell expands its arguments.
+    unshare --mount sh -c 'mount "$1" "$2" && fsfreeze --unfreeze "$2"' - "$1" "$place" 2>/dev/null || true
+}
+
 end_step() {
     local device file
     if [[ -n $group ]]; then
@@ -42,7 +51,10 @@ end_step() {
     fi
     # The path of a file whose mount is gone has lost its beginning.
     while read -r device file; do
-        if [[ $file == */"${scratch##*/}"/* ]]; then losetup --detach "$device" || true; fi
+        if [[ $file == */"${scratch##*/}"/* ]]; then
+            thaw "$device"
+            losetup --detach "$device" || true
+        fi
     done < <(losetup --list --noheadings --output NAME,BACK-FILE 2>/dev/null)
     # A process that was just killed may still add a file; the next run deletes that.
     find "$scratch" -xdev -mindepth 1 -delete 2>/dev/null || true

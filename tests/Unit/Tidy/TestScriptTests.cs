@@ -1,4 +1,5 @@
 using Ublk.Testing;
+using Ublk.Uring;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Tidy;
@@ -42,6 +43,25 @@ public sealed class TestScriptTests : IDisposable
 
         _ = await RunAsync("rm ../demo; touch new; eng/test --all --seed 7");
         Assert.Equal("first demo seed-7 one two three", StepsRun());
+    }
+
+    [Fact]
+    public async Task AnInterruptionEndsAProcessThatWaitsForAFrozenFilesystem()
+    {
+        Assert.SkipUnless(ProcessSetup.IsRoot, "mounts need root");
+        await BeginAsync();
+        await File.WriteAllTextAsync(Path.Combine(_directory.FullName, "first"), """
+            set -e
+            truncate -s 8M "$TMPDIR/image"; mkfs.ext4 -q "$TMPDIR/image"; mkdir "$TMPDIR/disk"
+            mount -o loop "$TMPDIR/image" "$TMPDIR/disk"; fsfreeze --freeze "$TMPDIR/disk"
+            flock --no-fork ../lock touch "$TMPDIR/disk/file" &
+            until grep -q '^State:.D' /proc/$!/status && ! flock --nonblock ../lock true; do sleep 0.05; done
+            echo >../reached; wait
+            """);
+        _ = await RunAsync("""
+            mkfifo ../reached; eng/test & read -r <../reached; kill $!; wait $! || true
+            flock --timeout 20 ../lock true
+            """);
     }
 
     [Fact]
