@@ -346,8 +346,7 @@ my sub attempt_after_job {
     my @words = @_;
     for (my $limit = time() + RELEASE_LIMIT_SECONDS; ; sleep(1)) {
         my ($code, $answer) = attempt(COMMAND_LIMIT_SECONDS, @words);
-        my $may_pass = $code == BUSY && $answer =~ /works on volume|is attached;/;
-        return ($code, $answer) if !$may_pass || time() > $limit;
+        return ($code, $answer) if $code != BUSY || time() > $limit;
     }
 }
 

@@ -64,7 +64,7 @@ public sealed class HypervisorTests : IDisposable
 
     [Fact]
     public Task TheProxmoxPluginCopiesDisksOnExt4() =>
-        Trials.OnDisksAsync(3, "ext4", cluster => ProxmoxAsync(cluster, "snapshots", "streams"));
+        Trials.OnDisksAsync(3, "ext4", cluster => ProxmoxAsync(cluster, "snapshots", "streams", "jobs"));
 
     [Fact]
     public Task TheProxmoxPluginSharesBlocksOnXfs() =>

@@ -1,6 +1,6 @@
 # Calls the storage plugin as Proxmox VE does, against the running daemons alpha, beta and gamma.
 # Usage: perl -T proxmox.t ublk|nbd RUN_OF_ALPHA RUN_OF_BETA RUN_OF_GAMMA PID_OF_BETA PART..., with qublk on
-# the PATH. The parts are snapshots, streams, options, and these:
+# the PATH. The parts are snapshots, streams, jobs, options, and these:
 #   reflinks    needs nodes on XFS
 #   space       needs nodes with equal disks of their own, without reflinks, and a snapshot-room of 16M
 #   containers  needs ublk, and mounts filesystems
@@ -68,6 +68,32 @@ sub after_renaming {
         return $_[0]->[2] eq 'rename' ? $outcome->() : $code;
     };
     $work->();
+}
+
+# Does some work, in which the volume is attached during the first "qublk volume VERB".
+sub attached_during {
+    my ($verb, $work) = @_;
+    my $run = \&PVE::Tools::run_command;
+    my $attempts = 0;
+    no warnings 'redefine';
+    local *PVE::Tools::run_command = sub {
+        my (undef, undef, $own_verb, $name) = $_[0]->@*;
+        return $run->(@_) if ($own_verb // '') ne $verb || $attempts++;
+        ask_gamma("volume attach $name --nbd");
+        my $code = $run->(@_);
+        ask_gamma("volume detach $name");
+        return $code;
+    };
+    $work->();
+    is($attempts, 2, "a refused $verb is repeated");
+}
+
+sub post_to_alpha {
+    my ($route, $body) = @_;
+    open(my $answer, '-|', qw(curl --silent --fail --unix-socket), "$run{alpha}/admin.sock",
+        '--json', encode_json($body), "http://localhost/v1/$route") or die "curl cannot start: $!";
+    local $/;
+    return decode_json(readline($answer));
 }
 
 sub storage_with {
@@ -258,6 +284,22 @@ subtest 'import and export' => sub {
     holds($storage->activate($storage->linked_clone('base-500-disk-2', 500)), [3], 'an imported template');
     $storage->destroy(500);
 } if $runs{streams};
+
+subtest 'a disk is attached for a job' => sub {
+    my $own = on('alpha')->alloc_image('fast', $storage, 600, 'raw', undef, 1024);
+    attached_during('rename', sub { $plugin->rename_volume($storage, 'fast', $own, 601) });
+    attached_during('delete', sub { $plugin->free_image('fast', $storage, 'vm-601-disk-0') });
+    is_deeply(volumes(), [], 'it is deleted');
+
+    # A filling keeps its attachment for as long as the test needs it.
+    my $volume = post_to_alpha('volumes', { name => "fast.$own", sizeBytes => 1 << 20, filling => 'an image' });
+    post_to_alpha("volumes/fast.$own/fills", { id => $volume->{id} });
+    is(ask_gamma("volume show fast.$own")->{attachment}->{node}, 'alpha');
+
+    # The plugin leaves the decision to the daemon, and does not take the attachment for a guest's.
+    refused(sub { on('gamma')->activate_volume('fast', $storage, $own) }, qr/not yet filled/);
+    ask_gamma("volume delete fast.$own --yes");
+} if $runs{jobs};
 
 subtest 'options' => sub {
     on('alpha');
