@@ -25,14 +25,11 @@ internal sealed class MachineCheck
             return;
         }
 
-        // Restored metadata may have forgotten the machine, and must be told again.
-        if (namespaceId != _namespace || recorded is null)
-        {
-            (_namespace, _learned, Sightings) = (namespaceId, null, []);
-        }
+        IReadOnlyList<NvmeSighting> kept = namespaceId == _namespace && recorded is not null ? Sightings : [];
+        (_namespace, _recorded, _known, Sightings) = (namespaceId, recorded, recorded, []);
 
-        IReadOnlyList<NvmeSighting> kept = Sightings;
-        (_recorded, _known, Sightings) = (recorded, recorded, []);
+        // Restored metadata may have forgotten the present connection, and must be told again.
+        _learned = null;
         foreach (NvmeSighting seen in kept)
         {
             Add(seen);

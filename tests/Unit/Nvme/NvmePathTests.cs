@@ -283,6 +283,23 @@ public sealed class NvmePathTests : IDisposable
     }
 
     [Fact]
+    public void MetadataThatHasForgottenTheHostsAddressIsToldAgain()
+    {
+        _rig.Open();
+        _ = _rig.Connect();
+        _rig.Pass(0.5);
+        NvmeSighting seen = Assert.Single(_rig.Subsystem.Sightings);
+        var older = new NvmeMachine([seen.Id], ["192.0.2.9"], []);
+        _rig.Export = _rig.Export! with { Machine = NvmeMachine.After(older, seen) };
+        _rig.Pass(0.5);
+        Assert.Empty(_rig.Subsystem.Sightings);
+
+        _rig.Export = _rig.Export with { Machine = older };
+        _rig.Pass(0.5);
+        Assert.Equal([seen], _rig.Subsystem.Sightings);
+    }
+
+    [Fact]
     public void AMachineThatWaitsAtAnotherNodeIsGoneBeforeThatServes()
     {
         (_, RigConnection io) = _rig.Connect();
