@@ -12,7 +12,7 @@ internal sealed class ContentsCheck(World world) : Check
     private readonly Dictionary<SnapshotKey, ModelImage> _snapshots = [];
     private readonly HashSet<string> _unflushed = new(StringComparer.Ordinal);
     private readonly HashSet<string> _keptAsItIs = new(StringComparer.Ordinal);
-    private readonly HashSet<string> _keptAndNotAdopted = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, ulong> _keptInEpoch = new(StringComparer.Ordinal);
     private readonly List<ModelImage> _images = [];
     private readonly Dictionary<string, long> _writtenAtMs = new(StringComparer.Ordinal);
     private int _disturbances = world.Random.Next(8);
@@ -155,7 +155,6 @@ internal sealed class ContentsCheck(World world) : Check
                 break;
             case ResolveVolumes { Keeps: true } when old.IsPaused:
                 _ = _keptAsItIs.Add(now.Id);
-                _ = _keptAndNotAdopted.Add(now.Id);
                 break;
             case AcceptLoss when now.Unavailability is null:
                 OnLoss(cluster, now);
@@ -171,6 +170,7 @@ internal sealed class ContentsCheck(World world) : Check
             .MaxBy(one => (one.IsWhole, one.Position.Epoch, one.Position.Sequence))!;
         var left = Contents.Of(best.Blocks);
         bool isWarned = !best.IsWhole || _keptAsItIs.Contains(volume.Id) ||
+            (_keptInEpoch.TryGetValue(volume.Id, out ulong kept) && best.Position.Epoch <= kept) ||
             (volume.Common is { } last && best.Position.Sequence < SnapshotRules.Mark(last.OwnMark).Sequence);
         if (!isWarned && !cluster.HasOlderNode && !_states[volume.Id].Exists(one => one.Contents == left))
         {
@@ -193,9 +193,11 @@ internal sealed class ContentsCheck(World world) : Check
     // The operator is warned that it may be partly written. What a clone holds is known once it has a writer.
     private void AdoptIfKept(Cluster cluster, string volume)
     {
-        if (cluster.Truths[volume] is { IsOpen: false, Stamps: var stamps } &&
-            _keptAndNotAdopted.Remove(volume))
+        if (cluster.Truths[volume] is { IsOpen: false, Stamps: var stamps } && _keptAsItIs.Remove(volume))
         {
+            ModelReplica[] group =
+                cluster.State.VolumeWithId(volume) is { } record ? CopyCheck.GroupOf(cluster, record) : [];
+            _keptInEpoch[volume] = group.Select(one => one.Position.Epoch).DefaultIfEmpty().Max();
             Add(volume, Contents.Of(stamps));
         }
     }
