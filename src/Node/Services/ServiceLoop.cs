@@ -90,17 +90,18 @@ internal sealed class ServiceLoop(ClusterAccess cluster)
             isLeaving => isLeaving, s_busyPause, s_leaveLimit, cluster.Time, ending);
     }
 
-    // Returns the tasks after each of which another step is due.
-    // A blank volume is still blank if it has had only one attachment, on which no service has started.
+    // A volume is still blank if it has had only one attachment, and nobody was allowed to use that.
     private async Task<string?> PrepareAsync(PeerFilesystemRequest request)
     {
+        string volume = request.Volume.Volume;
         bool isBlank = request.BlankId is not null &&
-            (await cluster.Metadata.ReadAsync()).Volume(request.Volume.Volume) is
-                { Epoch: ClusterRules.EpochsAtOnce, Attachment.Service: null } now &&
-            now.Id == request.BlankId;
+            (await cluster.Metadata.ReadAsync()).Volume(volume) is
+                { Epoch: ClusterRules.EpochsAtOnce, Attachment.Service: null, Sharing: null } &&
+            cluster.Node.FindServed(volume) is { IsForService: true } served && served.Id == request.BlankId;
         return await Manager.PrepareAsync(request.Volume, isBlank);
     }
 
+    // Returns the tasks after each of which another step is due.
     private async Task<Task[]> StepAsync(CancellationToken ending)
     {
         foreach (ServiceRecord service in cluster.Metadata.State.Services.Where(

@@ -49,18 +49,19 @@ internal static class AttachmentRules
     }
 
     /// <summary>
-    /// Keeps other users from an attachment that was made for a service, until that service has started. Its
-    /// creation may still format or detach the volume.
+    /// Keeps other users from an attachment that was made for a service, until that service has started. The
+    /// command that starts it may still format or detach the volume.
     /// </summary>
     /// <param name="isForService">Whether the existing attachment was made for a service.</param>
-    public static void RequireNoCreation(ClusterState state, PeerAttachRequest request, bool isForService)
+    public static void RequireNotReserved(ClusterState state, PeerAttachRequest request, bool isForService)
     {
         if (isForService && request.IsForService != true &&
             state.Volume(request.Volume)?.Attachment?.Service is null)
         {
             throw new CommandException(ExitCode.Busy,
                 $"volume {request.Volume} is attached for a service that has not started yet",
-                $"if its command has ended, detach it first: qublk volume detach {request.Volume}");
+                "wait for the end of 'qublk service create' or 'start'; if that has failed, run: " +
+                $"qublk volume detach {request.Volume}");
         }
     }
 

@@ -5,7 +5,7 @@ using Ublk.Wire.Blocks;
 
 namespace Ublk.Node.Volumes;
 
-/// <summary>What cuts and the daemon's own writes need of a <see cref="ServedVolume"/>.</summary>
+/// <summary>What cuts, services and the daemon's own writes need of a <see cref="ServedVolume"/>.</summary>
 internal interface IServedVolume
 {
     string Name { get; }
@@ -13,6 +13,8 @@ internal interface IServedVolume
     string Id { get; }
 
     bool IsServed { get; }
+
+    bool IsForService { get; }
 
     string? Loss { get; }
 

@@ -151,7 +151,7 @@ internal sealed partial class NodeVolumes(VolumeServices host)
                         end.AdviceFor(request.Volume));
                 }
 
-                AttachmentRules.RequireNoCreation(host.Metadata.State, request, there.IsForService);
+                AttachmentRules.RequireNotReserved(host.Metadata.State, request, there.IsForService);
                 bool isTaken = AttachmentRules.KeepsClients(request) &&
                     await TryTakeFromPartnerAsync(request.Volume, cancellationToken);
                 return isTaken || there.IsAs(request) ? await there.ReportAsync()

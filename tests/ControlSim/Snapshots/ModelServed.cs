@@ -17,6 +17,8 @@ internal sealed class ModelServed(ModelAttachment attachment) : IServedVolume
 
     public bool IsServed => attachment.IsServed;
 
+    public bool IsForService => attachment.IsForService;
+
     public string? Loss => attachment.Loss;
 
     public long FilledBytes { get; private set; }

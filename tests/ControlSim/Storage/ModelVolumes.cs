@@ -132,7 +132,7 @@ internal sealed class ModelVolumes(Daemon daemon)
         Follow();
         if (Find(request.Volume) is { } there)
         {
-            AttachmentRules.RequireNoCreation(daemon.Log.State, request, there.IsForService);
+            AttachmentRules.RequireNotReserved(daemon.Log.State, request, there.IsForService);
             if (AttachmentRules.KeepsClients(request) &&
                 there.Volume is { Sharing.Standby.Node: var standby } shared)
             {
