@@ -79,8 +79,10 @@ for ((round = 1; round <= rounds; round++)); do
         within 90 is_healthy
         disk "$i" failing
         load_goes_on "the disk of node $i fails"
+        allow_hung_tasks
         mend "$i"
         within 90 is_served 1
+        forbid_hung_tasks
         within 90 is_healthy
         load_goes_on "the disk of node $i was mended"
     done
