@@ -60,7 +60,7 @@ internal static class AttachmentRules
         {
             throw new CommandException(ExitCode.Busy,
                 $"volume {request.Volume} is attached for a service that has not started yet",
-                "wait for the end of 'qublk service create' or 'start'; if that has failed, run: " +
+                "wait for the command that starts the service; if that has failed, run: " +
                 $"qublk volume detach {request.Volume}");
         }
     }
