@@ -41,12 +41,11 @@ build_need() {
     case $1 in
         *:*) ;;
         native) build eng/build --guest ;;
-        releases)
-            # Now, or a test would compile them while the daemons of others keep their leases. Exit code 77 skips.
-            announce 'building the releases that are not in the cache' 120
+        release)
+            # Now, or a test would compile it while the daemons of others keep their leases. Exit code 77 skips.
+            announce 'building release 0.5, unless it is in the cache' 60
             # shellcheck disable=SC2016 # for the inner shell
-            build bash -c 'for file; do eng/released "$(basename "$file" .txt)" || (($? == 77)) || exit; done' - \
-                tests/Cluster/Released/*.txt
+            build bash -c 'eng/released 044a288 || (($? == 77))'
             ;;
         *) npm ci --prefix "${1%/package.json}" --ignore-scripts --no-audit --no-fund --loglevel error >/dev/null ;;
     esac

@@ -1,6 +1,6 @@
 namespace Ublk.Tests.Package;
 
-/// <summary>The packages of the current program, in "new", and of the first release, in "old".</summary>
+/// <summary>The packages of the current program, in "new", and of release 0.5, in "old".</summary>
 public sealed class BuiltPackages : IDisposable
 {
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("qublk-packages-");

@@ -21,10 +21,10 @@ start_node() {
     eventually grep -q 'is ready' "/tmp/node$1.log"
 }
 
-# stop_node NODE [CODE]: the daemon must exit with 0, or with that code.
+# stop_node NODE: the daemon must exit with 0.
 stop_node() {
     kill "${daemons[$1]}"
-    wait "${daemons[$1]}" || same "${2:-0}" $?
+    wait "${daemons[$1]}"
     rm "/tmp/node$1.log"
 }
 
@@ -54,6 +54,13 @@ write_volume() {
 check_volume() {
     eventually nbdinfo --size "$(export_of "$1")"
     nbdcopy "$(export_of "$1")" - | cmp - /tmp/written
+}
+
+# Whether the directory of node 1 needs the level of the installed program.
+has_newest_level() {
+    local level
+    level=$(qublk upgrade check --data /var/lib/qublk --json | grep -oP '"programLevel": *\K[0-9]+')
+    grep -qE "\"level\": *$level\b" /var/lib/qublk/node.json
 }
 
 # What node 1 wrote is read on another node, after node 1 has stopped.

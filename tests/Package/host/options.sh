@@ -21,7 +21,7 @@ same '' "$(find "$work" -type f)"
 
 need_history
 version() { root=$PWD bash -euc '. eng/package.d/common.sh; package_version "$1"' - "$1"; }
-former=$(version 20cedc1)
+former=$(version 044a288)
 for commit in HEAD~{2,1,0}; do
     dpkg --compare-versions "$former" lt "$(version "$commit")"
     same -1 "$(rpm --eval "%{lua: print(rpm.vercmp('$former', '$(version "$commit")'))}")"

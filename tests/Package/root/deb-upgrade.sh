@@ -1,15 +1,15 @@
 # shellcheck shell=bash
-# A cluster of the first release is upgraded by the Debian package, and cannot go back once it needs more.
+# A cluster of release 0.5 is upgraded by the Debian package, and cannot go back once its level has risen.
 # shellcheck source=tests/Package/nodes.sh
 . /tests/nodes.sh
 
 dpkg --install /packages/old/*.deb
-[[ $(qublk --version) == *+20cedc1* ]]
+[[ $(qublk --version) == *+044a288* ]]
 echo '{ "window": "16M" }' | tee /tmp/settings >/etc/qublk/qublk.json
-# Unlike a native program, this build of the first release opens its own path again whenever it first needs a
+# Unlike a native program, this build of the release opens its own path again whenever it first needs a
 # library. It would crash once dpkg has put another program there, so its daemons run a copy.
-install -D /usr/bin/qublk /tmp/first/qublk
-form_cluster /tmp/first/qublk
+install -D /usr/bin/qublk /tmp/released/qublk
+form_cluster /tmp/released/qublk
 write_volume
 
 record_systemctl
@@ -20,34 +20,32 @@ same restart "$(asked qublk.service)"
 cmp /tmp/settings /etc/qublk/qublk.json
 check_volume 1
 
-# The first release would not start with a setting of a later one.
+# The release would not start with a setting of a later one.
 cat >/etc/qublk/qublk.json <<'END'
-{ // "drills": "off",
-  "Window": "16M", /* "pacing": "on",
-  */ "notify": ["http://localhost/a\":", "/*"], "web"
+{ // "future": "off",
+  "Window": "16M", /* "coming": "on",
+  */ "later": ["http://localhost/a\":", "/*"], "newer"
   : "off" }
 END
-says 1 'settings in /etc/qublk/qublk.json: notify web
+says 1 'settings in /etc/qublk/qublk.json: later newer
 ' dpkg --install /packages/old/*.deb
 same '' "$(asked qublk.service)"
-[[ $(qublk --version) != *+20cedc1* ]]
+[[ $(qublk --version) != *+044a288* ]]
+cp /tmp/settings /etc/qublk/qublk.json
 dpkg --install /packages/new/*.deb
 
-# Nothing new is in use any more, so the way back is open.
-cp /tmp/settings /etc/qublk/qublk.json
+# The level has not risen yet, so the way back is open.
 dpkg --install /packages/old/*.deb
 dpkg --install /packages/new/*.deb
 
 for node in 1 2 3; do
-    # The first release exits with 143 if stopping takes more than two seconds, as it may on a busy host.
-    stop_node "$node" 143
+    stop_node "$node"
     start_node "$node"
     cmp "/proc/${daemons[node]}/exe" /usr/bin/qublk
     check_volume 1
 done
 
-eventually on 1 login create reader
-eventually grep -q '"level"' /var/lib/qublk/node.json
+eventually has_newest_level
 : >/tmp/asked
 says 1 'Nothing was changed' dpkg --install /packages/old/*.deb
 same '' "$(asked qublk.service)"

@@ -19,7 +19,7 @@ main_job
 
 start_node 1
 eventually on 1 login create reader
-eventually grep -q '"level"' /var/lib/qublk/node.json
+eventually has_newest_level
 says 1 'Nothing was changed' rpm --upgrade --oldpackage --nodeps /packages/old/*.rpm
 cmp "/proc/${daemons[1]}/exe" /usr/bin/qublk
 
@@ -52,7 +52,8 @@ check_volume 1
 # Settings that were written after the removal count instead.
 on 1 volume detach db
 rpm --erase qublk
+echo '{ "later": "off" }' >/etc/qublk/qublk.json
+says 1 'qublk.json: later' rpm --install --nodeps /packages/old/*.rpm
 echo '{ "web": "off" }' | tee /tmp/settings >/etc/qublk/qublk.json
-says 1 'qublk.json: web' rpm --install --nodeps /packages/old/*.rpm
 rpm --install --nodeps /packages/new/*.rpm
 cmp /tmp/settings /etc/qublk/qublk.json

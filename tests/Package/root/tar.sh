@@ -31,10 +31,11 @@ same /etc/qublk "$(leftovers)"
 
 record_systemctl
 /tmp/new/install
-echo '{ "web": "off" }' >/etc/qublk/qublk.json
-says 1 'qublk.json: web' /tmp/old/install
+echo '{ "later": "off" }' >/etc/qublk/qublk.json
+says 1 'qublk.json: later' /tmp/old/install
 echo '{ "window": "16M" }' | tee /tmp/settings >/etc/qublk/qublk.json
 # The pages of commands that the other version lacks go away.
+rm /tmp/old/usr/share/man/man8/qublk-top.8.gz
 /tmp/old/install
 absent /usr/local/share/man/man8/qublk-top.8.gz
 : >/tmp/asked
@@ -45,7 +46,7 @@ main_job
 
 start_node 1
 eventually on 1 login create reader
-eventually grep -q '"level"' /var/lib/qublk/node.json
+eventually has_newest_level
 says 1 'Nothing was changed' /tmp/old/install
 cmp "/proc/${daemons[1]}/exe" /usr/local/bin/qublk
 

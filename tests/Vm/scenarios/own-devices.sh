@@ -55,8 +55,7 @@ truncate -s 4M "$store/image"
 within 120 test -e "$run/local/$(number "$first").json"
 end_process KILL $!
 
-say 'the daemon takes over its own device, recorded as by release 0.4, and not that of the image'
-rm -f "$run/volumes/two.device.diskseq"
+say 'the daemon takes over its own device, and not that of the image'
 start_daemon
 within 300 has_logged 2 'resumed|resume-failed'
 dd bs=4k count=1 iflag=direct status=none <&3 | cmp - /tmp/two
