@@ -37,9 +37,10 @@ internal sealed record StoredContent(long SizeBytes, string Sum)
 }
 
 /// <summary>
-/// Data stored by a release, as packed by eng/stored-release, whose usage text describes it.
+/// Data stored by a release, as packed by eng/stored-release, whose usage text describes it. The archives in
+/// the folder Incidents have the same layout, and each is described by its test.
 /// </summary>
-/// <param name="name">The release: a commit.</param>
+/// <param name="name">The archive's path in tests/Cluster/Stored, without its ending.</param>
 internal sealed class StoredRelease(string name)
 {
     private const string Ending = ".tar.br";
@@ -47,13 +48,33 @@ internal sealed class StoredRelease(string name)
 
     private static readonly string s_home = Path.Combine(Checkout.Root, "tests", "Cluster", "Stored");
 
-    /// <summary>Unpacks into a directory, and restores holes.</summary>
-    public async Task UnpackAsync(string directory)
+    /// <summary>The commits of all releases.</summary>
+    public static IEnumerable<string> Names => Directory.EnumerateFiles(s_home, $"*{Ending}")
+        .Select(path => Path.GetFileName(path)[..^Ending.Length]).Order(StringComparer.Ordinal);
+
+    /// <summary>The directory of a node's cluster, into which <see cref="Install"/> unpacks.</summary>
+    public static string DirectoryOf(TestNode node) => Path.GetFullPath($"{node.Data}/../..");
+
+    /// <summary>Gives a node that has never run its stored directory and its stored address.</summary>
+    /// <param name="network">The first three numbers of the address. No other test may use them.</param>
+    public void Install(TestNode node, string network)
     {
-        await using FileStream packed = File.OpenRead(Path.Combine(s_home, name + Ending));
-        await using var whole = new BrotliStream(packed, CompressionMode.Decompress);
-        await using var files = new TarReader(whole);
-        while (await files.GetNextEntryAsync() is { } entry)
+        node.Address = network + node.Address[node.Address.LastIndexOf('.')..];
+
+        // The first node brings the files of all.
+        if (!node.IsNodes)
+        {
+            Unpack(DirectoryOf(node));
+        }
+    }
+
+    /// <summary>Unpacks into a directory, and restores holes.</summary>
+    public void Unpack(string directory)
+    {
+        using FileStream packed = File.OpenRead(Path.Combine(s_home, name + Ending));
+        using var whole = new BrotliStream(packed, CompressionMode.Decompress);
+        using var files = new TarReader(whole);
+        while (files.GetNextEntry() is { } entry)
         {
             string path = Path.Combine(directory, entry.Name);
             _ = Directory.CreateDirectory(Path.GetDirectoryName(path)!);
@@ -63,9 +84,9 @@ internal sealed class StoredRelease(string name)
                 continue;
             }
 
-            await using FileStream file = File.Create(path);
+            using FileStream file = File.Create(path);
             File.SetUnixFileMode(file.SafeFileHandle, entry.Mode);
-            await CopyAsync(entry.DataStream ?? Stream.Null, file);
+            Copy(entry.DataStream ?? Stream.Null, file);
         }
     }
 
@@ -76,15 +97,15 @@ internal sealed class StoredRelease(string name)
             words => words[0], words => new StoredContent(long.Parse(words[1]), words[2]),
             StringComparer.Ordinal);
 
-    private static async Task CopyAsync(Stream from, FileStream file)
+    private static void Copy(Stream from, FileStream file)
     {
         byte[] page = new byte[Page];
-        while (await from.ReadAtLeastAsync(page, Page, throwOnEndOfStream: false) is var count and > 0)
+        while (from.ReadAtLeast(page, Page, throwOnEndOfStream: false) is var count and > 0)
         {
-            ReadOnlyMemory<byte> read = page.AsMemory(0, count);
-            if (read.Span.ContainsAnyExcept((byte)0))
+            ReadOnlySpan<byte> read = page.AsSpan(0, count);
+            if (read.ContainsAnyExcept((byte)0))
             {
-                await file.WriteAsync(read);
+                file.Write(read);
             }
             else
             {

@@ -32,9 +32,17 @@ public sealed partial class StoredReleaseTests
         await AssertSettingsAsync(cluster.Alpha, kept);
         await using var source = new TestNode("delta", $"{Network}.4", Path.Combine(kept, "delta"));
         source.Settings["remote"] = $"{source.Address}:7454";
+        source.Settings["unit_directory"] = $"{kept}/units";
         await source.StartAsync();
 
-        await AssertSnapshotsAsync(cluster, content);
+        if (File.Exists($"{kept}/delta.json"))
+        {
+            Assert.Equal(content["moved"], StoredContent.Of(await cluster.Alpha.BytesAsync("moved")));
+            Assert.Equal(content["outside@wanted"], StoredContent.Of(await cluster.Alpha.BytesAsync("copy")));
+            await UseServiceAndGroupsAsync(source, kept, content);
+        }
+
+        await AssertSnapshotsAsync(cluster, source, content);
         await AssertBackupsAsync(cluster, kept, content);
         await UseDisksAndPoliciesAsync(cluster, content);
         await SwitchSitesAsync(cluster, source, content["source"]);
@@ -81,7 +89,7 @@ public sealed partial class StoredReleaseTests
     }
 
     private static async Task AssertSnapshotsAsync(
-        TestCluster cluster, IReadOnlyDictionary<string, StoredContent> content)
+        TestCluster cluster, TestNode delta, IReadOnlyDictionary<string, StoredContent> content)
     {
         foreach (string volume in new[] { "pair", "gold" })
         {
@@ -96,36 +104,27 @@ public sealed partial class StoredReleaseTests
 
         foreach (string name in content.Keys.Where(name => name.Contains('@')))
         {
-            Assert.Equal(content[name], StoredContent.Of(await cluster.Gamma.BytesAsync(name)));
-
-            // A reader needs only one copy. Gamma has to fetch the one that it has missed.
-            JsonElement volume = (await cluster.Alpha.VolumeAsync(name.Split('@')[0]))!.Value;
-            foreach (string image in cluster.ImagesOf(volume))
+            if (await cluster.Alpha.VolumeAsync(name.Split('@')[0]) is null)
             {
-                await Wait.UntilAsync(
-                    async () => (await Task.WhenAll(Directory.GetFiles($"{image}.snap", "*.json").Select(
-                        record => StoredContent.OfAsync(Path.ChangeExtension(record, "img")))))
-                        .Contains(content[name]),
-                    () => $"{image} has no copy of {name}");
+                Assert.Equal(content[name], StoredContent.Of(await delta.BytesAsync(name)));
+                continue;
             }
+
+            // Gamma has to fetch the copy that it has missed.
+            Assert.Equal(content[name], StoredContent.Of(await cluster.Gamma.BytesAsync(name)));
+            await UntilCopiedAsync(cluster, name, content[name]);
         }
     }
 
     private static async Task AssertBackupsAsync(
         TestCluster cluster, string kept, IReadOnlyDictionary<string, StoredContent> content)
     {
-        async Task<JsonElement[]> ListAsync(string repository) =>
-        [
-            .. (await cluster.Alpha.DoAsync("backup", "list", repository, "--json")).Json
-                .GetProperty("backups").EnumerateArray(),
-        ];
-
         foreach ((TestNode node, string name) in new[] { (cluster.Alpha, "own"), (cluster.Beta, "named") })
         {
             string repository = $"{kept}/backups-{name}", image = $"{kept}/gold.restored";
             await node.UntilLoggedAsync($"backups-{name} is done");
             HashSet<StoredContent> restored = [];
-            foreach (JsonElement backup in await ListAsync(repository))
+            foreach (JsonElement backup in await BackupsInAsync(node, repository))
             {
                 await node.DoAsync(
                     "backup", "restore", repository, $"{backup.GetProperty("backup")}", image, "--overwrite");
@@ -136,8 +135,15 @@ public sealed partial class StoredReleaseTests
         }
 
         Assert.Single(
-            await ListAsync($"{kept}/backups-db"), one => one.GetProperty("isProtected").GetBoolean());
+            await BackupsInAsync(cluster.Alpha, $"{kept}/backups-db"),
+            one => one.GetProperty("isProtected").GetBoolean());
     }
+
+    private static async Task<JsonElement[]> BackupsInAsync(TestNode node, string repository) =>
+    [
+        .. (await node.DoAsync("backup", "list", repository, "--json")).Json.GetProperty("backups")
+            .EnumerateArray(),
+    ];
 
     private static async Task UseDisksAndPoliciesAsync(
         TestCluster cluster, IReadOnlyDictionary<string, StoredContent> content)

@@ -1,5 +1,4 @@
 using System.Text.Json;
-using Ublk.ControlPlane.Metadata;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Nvme;
 using Ublk.Tests.Cluster.Snapshots;
@@ -23,7 +22,10 @@ public sealed partial class StoredReleaseTests : IDisposable
         "standing", "writeQuorum",
     ];
 
-    public static TheoryData<string> Releases() => [.. ReleasedProgram.Names];
+    private static readonly string[] s_ofJobs = ["id", "stage", "exitCode", "beganAt"];
+    private static readonly string[] s_inTitles = ["kind", "node", "volumes", "replica"];
+
+    public static TheoryData<string> Releases() => [.. StoredRelease.Names];
 
     public void Dispose() => File.Delete(Home);
 
@@ -38,7 +40,7 @@ public sealed partial class StoredReleaseTests : IDisposable
             kept = directory;
             File.Delete(Home);
             Directory.CreateSymbolicLink(Home, directory);
-            await new StoredRelease(release).UnpackAsync(directory);
+            new StoredRelease(release).Unpack(directory);
             foreach (string image in Directory.EnumerateFiles(
                 Path.Combine(kept, "gamma", "data", "replicas"), "*.img"))
             {
@@ -50,27 +52,21 @@ public sealed partial class StoredReleaseTests : IDisposable
         {
             await TestCluster.UntilServedAsync(cluster.Gamma, "db", cluster.Alpha);
             await TestCluster.UntilServedAsync(cluster.Gamma, "sums", cluster.Beta);
-            AssertKnown(kept, await cluster.Gamma.StatusAsync());
+            AssertKnown($"{kept}/status.json", await cluster.Gamma.StatusAsync());
             IReadOnlyDictionary<string, StoredContent> content = StoredRelease.ContentIn(kept);
-            int level = ReleasedProgram.LevelOf(release);
-            if (level > 0)
+            if (Directory.Exists($"{kept}/backups-db"))
             {
                 await AssertLaterFormatsAsync(cluster, kept, content);
-
-                // The adoption of d390aba's snapshots raises the level.
-                Assert.InRange(
-                    (await cluster.Alpha.StatusAsync()).GetProperty("level").GetInt32(),
-                    level, Math.Max(level, 10));
             }
 
-            if (level >= ClusterRules.StandbyLevel)
+            if (content.ContainsKey("gold"))
             {
                 await UsePoliciesAndStandbyAsync(cluster, kept, content);
             }
 
-            if (level >= ClusterRules.NvmeLevel)
+            if (content.TryGetValue("outside", out StoredContent? outside))
             {
-                await UseNvmeAsync(cluster, content["outside"]);
+                await UseNvmeAsync(cluster, outside);
             }
 
             foreach ((string volume, TestNode host) in
@@ -83,6 +79,14 @@ public sealed partial class StoredReleaseTests : IDisposable
                 Assert.Equal(content[volume], await StoredContent.OfAsync(image));
                 await GoOnAsync(cluster, volume, (int)(content[volume].SizeBytes / BlockRecord.Bytes));
             }
+
+            if (content.TryGetValue("db@monday", out StoredContent? monday))
+            {
+                // 0.2 stored a single copy that the metadata did not record, so that has to be adopted first.
+                await UntilCopiedAsync(cluster, "db@monday", monday);
+                await cluster.Alpha.DoAsync("snapshot", "rollback", "db@monday", "--yes");
+                Assert.Equal(monday, StoredContent.Of(await cluster.Alpha.BytesAsync("db")));
+            }
         });
     }
 
@@ -92,7 +96,7 @@ public sealed partial class StoredReleaseTests : IDisposable
     {
         DirectoryInfo directory = Directory.CreateTempSubdirectory("ublk-stored-");
         string kept = directory.FullName;
-        await new StoredRelease(release).UnpackAsync(kept);
+        new StoredRelease(release).Unpack(kept);
         IReadOnlyDictionary<string, StoredContent> content = StoredRelease.ContentIn(kept);
         string[] replicas = [.. Enumerable.Range(1, 3).Select(i => Path.Combine(kept, "mirror", $"{i}.img"))];
         Assert.NotEqual(content["mirror"], await StoredContent.OfAsync(replicas[2]));
@@ -112,7 +116,7 @@ public sealed partial class StoredReleaseTests : IDisposable
         directory.Delete(recursive: true);
     }
 
-    // What the first release did not have: snapshots, backups, drills, the audit log, and command level 8.
+    // What the first release did not have: snapshots, backups, drills, the audit log, and logins.
     private static async Task AssertLaterFormatsAsync(
         TestCluster cluster, string kept, IReadOnlyDictionary<string, StoredContent> content)
     {
@@ -170,6 +174,21 @@ public sealed partial class StoredReleaseTests : IDisposable
         Assert.Equal(7, await host.ReadAsync());
     }
 
+    // A reader needs only one copy, so this looks at the files.
+    private static async Task UntilCopiedAsync(TestCluster cluster, string snapshot, StoredContent content)
+    {
+        JsonElement volume = (await cluster.Alpha.VolumeAsync(snapshot.Split('@')[0]))!.Value;
+        foreach (string folder in cluster.ImagesOf(volume).Select(image => $"{image}.snap"))
+        {
+            await Wait.UntilAsync(
+                async () => Directory.Exists(folder) &&
+                    (await Task.WhenAll(Directory.GetFiles(folder, "*.json").Select(
+                        record => StoredContent.OfAsync(Path.ChangeExtension(record, "img")))))
+                    .Contains(content),
+                () => $"{folder} has no copy of {snapshot}");
+        }
+    }
+
     // On the node that was behind.
     private static async Task GoOnAsync(TestCluster cluster, string volume, int blocks)
     {
@@ -185,18 +204,29 @@ public sealed partial class StoredReleaseTests : IDisposable
         await cluster.DetachAndCompareAsync(cluster.Gamma, volume);
     }
 
-    private static void AssertKnown(string kept, JsonElement today)
+    private static void AssertKnown(string statusFile, JsonElement today)
     {
-        using var then = JsonDocument.Parse(File.ReadAllText(Path.Combine(kept, "status.json")));
+        using var then = JsonDocument.Parse(File.ReadAllText(statusFile));
         Assert.Equal(then.RootElement.Member("cluster")?.GetString(), today.Member("cluster")?.GetString());
         foreach ((string list, string[] members) in new[] { ("nodes", s_ofNodes), ("volumes", s_ofVolumes) })
         {
             Assert.Equal(
-                Members(then.RootElement.GetProperty(list), members),
-                Members(today.GetProperty(list), members), StringComparer.Ordinal);
+                then.RootElement.GetProperty(list).EnumerateArray().Select(one => Members(one, members)),
+                today.GetProperty(list).EnumerateArray().Select(one => Members(one, members)),
+                StringComparer.Ordinal);
+        }
+
+        // Up to 0.5, only a job's title stores its kind and its subjects. Older releases did not show them.
+        foreach (JsonElement job in then.RootElement.GetProperty("jobs").EnumerateArray())
+        {
+            JsonElement now = Assert.Single(
+                today.GetProperty("jobs").EnumerateArray(),
+                one => one.GetProperty("id").GetUInt64() == job.GetProperty("id").GetUInt64());
+            string[] members = job.Member("kind") is null ? s_ofJobs : [.. s_ofJobs, .. s_inTitles];
+            Assert.Equal(Members(job, members), Members(now, members));
         }
     }
 
-    private static IEnumerable<string> Members(JsonElement list, string[] names) => list.EnumerateArray()
-        .Select(one => string.Join(", ", names.Select(name => $"{name}: {one.Member(name)}")));
+    private static string Members(JsonElement item, string[] names) =>
+        string.Join(", ", names.Select(name => $"{name}: {JsonSerializer.Serialize(item.Member(name))}"));
 }
