@@ -47,30 +47,26 @@ public sealed class CompactionTests
         });
     }
 
+    // The archive was made with 0.4, as root, on one node that serves db. The node's domain was changed until
+    // the daemon exited at its first compaction with "Unable to discard physical memory"; its next start
+    // called the log damaged. The node was founded with its clock 19 years ahead, so its certificate lasts.
+    // The audit log was left out for its size.
     [Fact]
     public async Task ADirectoryInWhichAReleaseIsStuckStarts()
     {
-        string[] released = await ReleasedProgram.CommandAsync("e7d0bda");
-        await using TestCluster cluster = await TestCluster.StartAsync(
-            nodes: 1, set: node => node.Program = released);
+        await using TestCluster cluster = await TestCluster.PrepareAsync(1, node =>
+        {
+            new StoredRelease("Incidents/stuck-compaction").Install(node, "127.41.0");
+            Assert.False(IsCompacted(node, Interval));
+        });
         await cluster.GuardAsync(async () =>
         {
             TestNode node = cluster.Alpha;
-            RequireLockedMemory(node);
-            await node.ServeAsync(
-                new VolumeRequest { Name = "db", SizeBytes = 4 * AdminRequests.Mebibyte, Replicas = 1 });
-            byte[] written = await node.FillAsync("db", 4, seed: 1);
-            await ChangeUntilCompactedAsync([node], Interval);
-            _ = await node.EndedAsync();
-            Assert.Contains("Unable to discard physical memory", node.ReadLog());
-            node.Launch();
-            Assert.NotEqual(0, await node.EndedAsync());
-
-            node.Program = Qublk.Command;
-            await node.StartAsync();
             await UntilCompactedAsync(node, Interval);
             await TestCluster.UntilServedAsync(node, "db", node);
-            Assert.Equal(StoredContent.Of(written), await StoredContent.OfAsync(node.SocketOf("db"), "db"));
+            Assert.Equal(
+                StoredRelease.ContentIn(StoredRelease.DirectoryOf(node))["db"],
+                await StoredContent.OfAsync(node.SocketOf("db"), "db"));
         });
     }
 

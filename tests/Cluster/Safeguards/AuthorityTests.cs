@@ -1,10 +1,9 @@
+using System.Globalization;
 using System.Security.Cryptography.X509Certificates;
-using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
-using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
 
 namespace Ublk.Tests.Cluster.Safeguards;
 
@@ -66,42 +65,40 @@ public sealed class AuthorityTests
         });
     }
 
+    // The archive was made with 0.4 and libfaketime, on three nodes that serve db. The leader's clock was put
+    // 13 years ahead until no node trusted the real authority; then it was corrected, and all were stopped.
+    // The daemons run at the date of that stop, so that the certificates are as old as they were then.
     [Fact]
     public async Task AClusterThatAWrongClockHasLockedOutIsMended()
     {
-        string[] released = await ReleasedProgram.CommandAsync("e7d0bda");
-        await using TestCluster cluster = await TestCluster.StartAsync(set: node =>
+        TimeSpan ahead = default;
+        await using TestCluster cluster = await TestCluster.PrepareAsync(3, node =>
         {
-            node.MoveClock(default);
-            node.Program = [.. node.WithClock(), .. released];
+            new StoredRelease("Incidents/wrong-clock").Install(node, "127.42.0");
+            string stoppedAt = File.ReadAllText(Path.Combine(StoredRelease.DirectoryOf(node), "date"));
+            ahead = DateTimeOffset.Parse(stoppedAt, CultureInfo.InvariantCulture) - DateTimeOffset.UtcNow;
+            node.MoveClock(ahead);
+            node.Program = [.. node.WithClock(), .. node.Program];
+            Assert.True(LifeOfAuthority(node).IsAhead(DateTimeOffset.UtcNow + ahead));
         });
         await cluster.GuardAsync(async () =>
         {
             TestNode alpha = cluster.Alpha;
-            await alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 2 * Mebibyte });
-            byte[] bytes = await alpha.FillAsync("db", 2, seed: 1);
-            string real = Assert.Single(AuthoritiesOf(alpha));
-            TestNode leader = await cluster.LeaderAsync();
-            leader.MoveClock(TimeSpan.FromDays(13 * 365));
-            await Wait.UntilAsync(
-                () => cluster.Nodes.All(node => !AuthoritiesOf(node).Contains(real, StringComparer.Ordinal)),
-                "the real authority is still trusted");
-            leader.MoveClock(default);
-
-            await Task.WhenAll(cluster.Nodes.Select(node => node.TerminateAsync()));
-            await Task.WhenAll(cluster.Nodes.Select(node =>
-            {
-                node.Program = Qublk.Command;
-                return node.StartAsync();
-            }));
             await TestCluster.UntilInSyncAsync(alpha, "db");
-            AreSame(bytes, await alpha.BytesAsync("db"));
+            Assert.Equal(
+                StoredRelease.ContentIn(StoredRelease.DirectoryOf(alpha))["db"],
+                StoredContent.Of(await alpha.BytesAsync("db")));
             string[] former = AuthoritiesOf(alpha);
             await alpha.DoAsync("cluster", "rotate");
             await UntilOneAuthorityAsync(cluster.Nodes, former);
-            using X509Certificate2 authority = X509Certificate2.CreateFromPem(LineOf(alpha));
-            Assert.False(CertificateLife.Of(authority).IsAhead(DateTimeOffset.UtcNow));
+            Assert.False(LifeOfAuthority(alpha).IsAhead(DateTimeOffset.UtcNow + ahead));
         });
+    }
+
+    private static CertificateLife LifeOfAuthority(TestNode node)
+    {
+        using X509Certificate2 authority = X509Certificate2.CreateFromPem(LineOf(node));
+        return CertificateLife.Of(authority);
     }
 
     private static string LineOf(TestNode node) => File.ReadAllText(Path.Combine(node.Data, "authority.pem"));
