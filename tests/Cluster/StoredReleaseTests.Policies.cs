@@ -34,6 +34,7 @@ public sealed partial class StoredReleaseTests
         source.Settings["remote"] = $"{source.Address}:7454";
         source.Settings["unit_directory"] = $"{kept}/units";
         await source.StartAsync();
+        await UntilLevelHasRisenAsync(source);
 
         if (File.Exists($"{kept}/delta.json"))
         {

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Nvme;
 using Ublk.Tests.Cluster.Snapshots;
@@ -52,6 +53,7 @@ public sealed partial class StoredReleaseTests : IDisposable
         {
             await TestCluster.UntilServedAsync(cluster.Gamma, "db", cluster.Alpha);
             await TestCluster.UntilServedAsync(cluster.Gamma, "sums", cluster.Beta);
+            await UntilLevelHasRisenAsync(cluster.Gamma);
             AssertKnown($"{kept}/status.json", await cluster.Gamma.StatusAsync());
             IReadOnlyDictionary<string, StoredContent> content = StoredRelease.ContentIn(kept);
             if (Directory.Exists($"{kept}/backups-db"))
@@ -173,6 +175,9 @@ public sealed partial class StoredReleaseTests : IDisposable
         Assert.Equal(0, await host.WriteAsync(7, isFua: true));
         Assert.Equal(7, await host.ReadAsync());
     }
+
+    private static Task UntilLevelHasRisenAsync(TestNode node) => TestCluster.UntilAsync(
+        node, status => status.Member("level")?.GetInt32() == ClusterRules.Level, "the level has risen");
 
     // A reader needs only one copy, so this looks at the files.
     private static async Task UntilCopiedAsync(TestCluster cluster, string snapshot, StoredContent content)
