@@ -36,21 +36,6 @@ public sealed class ApplyTests
         });
     }
 
-    [Fact]
-    [Trait("Kind", "Delivery")]
-    public async Task TheDaemonsMayBeThoseOfTheFirstRelease()
-    {
-        string[] released = await ReleasedProgram.CommandAsync();
-        await using TestCluster cluster = await TestCluster.StartAsync(
-            4, set: node => node.Program = released);
-        await cluster.GuardAsync(async () =>
-        {
-            await CreateAsync(cluster.Alpha);
-            await ChangeUnderLoadAsync(cluster);
-            await DeleteAsync(cluster.Alpha);
-        });
-    }
-
     private static async Task CreateAsync(TestNode node)
     {
         string file = Write(node, $"{First}\n  - {{name: big, size: 4M, replicas: 5}}");

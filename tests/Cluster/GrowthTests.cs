@@ -9,32 +9,6 @@ namespace Ublk.Tests.Cluster;
 public sealed class GrowthTests
 {
     [Fact]
-    public async Task AVolumeOfTheFirstReleaseGrowsInUseAndThatReleaseOpensItAgain()
-    {
-        string[] released = await ReleasedProgram.CommandAsync();
-
-        // A large disk that stays empty: an overcommit would raise the cluster's level beyond the release's.
-        await using TestCluster cluster = await TestCluster.StartAsync(
-            nodes: 1, diskMebibytes: 30 << 10, set: node => node.Program = released);
-        await cluster.GuardAsync(async () =>
-        {
-            TestNode alpha = cluster.Alpha;
-            await alpha.ServeAsync("db");
-            await using BlockLoad load = await BlockLoad.StartAsync(alpha.SocketOf("db"), "db");
-            await alpha.RestartAsync(Qublk.Command);
-            await load.GoOnAsync(200);
-
-            long before = MetadataBytesOf(alpha);
-            await alpha.DoAsync("volume", "resize", "db", "20G");
-            Assert.True(MetadataBytesOf(alpha) > before);
-            await load.GoOnAsync(200);
-            await alpha.RestartAsync(released);
-            await load.GoOnAsync(200);
-            await load.FinishAsync();
-        });
-    }
-
-    [Fact]
     public async Task ReplicasThatAreAwayOrKilledDuringTheGrowthFollowAndLoseNothing()
     {
         await using TestCluster cluster = await TestCluster.StartAsync();
@@ -45,7 +19,9 @@ public sealed class GrowthTests
             await alpha.ServeAsync("db", "--checksums");
             await using BlockLoad load = await BlockLoad.StartAsync(alpha.SocketOf("db"), "db");
             await cluster.Gamma.KillAsync();
+            long before = MetadataBytesOf(alpha);
             await alpha.DoAsync("volume", "resize", "db", "32G");
+            Assert.True(MetadataBytesOf(alpha) > before);
             await load.GoOnAsync(200);
             await cluster.Gamma.StartAsync();
             await TestCluster.UntilInSyncAsync(alpha, "db");

@@ -137,28 +137,4 @@ public sealed class PolicyTests
             _ = await third.FillAsync("db", 1, seed: 2);
         });
     }
-
-    [Fact]
-    public async Task AnOlderNodeMakesTheClusterRefuseWhatItCannotDo()
-    {
-        string[] released = await ReleasedProgram.CommandAsync("d390aba");
-        await using TestCluster cluster = await TestCluster.StartAsync(
-            nodes: 2, set: node => node.Program = node.Name == "beta" ? released : node.Program);
-        await cluster.GuardAsync(async () =>
-        {
-            await cluster.Alpha.CreateAsync("db", "--allow-degraded", "--scrub", "never");
-            foreach (string verb in (string[])
-                ["rename db x", "label db a=b", "protect db", "set db --replicas 1", "set db --limit-iops 50",
-                    "attach db --node beta --read-only --nbd", "create x --size 1M --local follow"])
-            {
-                string[] words = ["volume", .. verb.Split(' ')];
-                (await cluster.Alpha.AskAsync(words)).Refused(6, "node beta runs an older program");
-                (await cluster.Beta.AskAsync(words)).Refused(2, "runs an older program");
-            }
-
-            (await cluster.Alpha.AskAsync("disk", "drain", "data")).Refused(6, "node beta runs an older");
-            Assert.Contains("beta", (await cluster.Beta.DoAsync("disk", "list")).Output);
-            Assert.True((await cluster.Alpha.StatusAsync()).GetProperty("level").GetInt32() < 9);
-        });
-    }
 }

@@ -5,7 +5,7 @@ using Xunit;
 namespace Ublk.Tests.Cluster;
 
 /// <summary>
-/// The current program answers each command line of a release as that release did. With QUBLK_GOLDEN=write
+/// The current program answers each command line of the release as the release did. With QUBLK_GOLDEN=write
 /// and QUBLK_BINARY, that binary's output is recorded and the run fails; for values that differ between two
 /// such runs only the kind is recorded. Remove by hand what is not guaranteed.
 /// </summary>
@@ -23,16 +23,14 @@ public sealed partial class ReleasedCommandTests
 
     private readonly Dictionary<string, string> _known = new(StringComparer.Ordinal);
 
-    public static TheoryData<string> Releases() => [.. ReleasedProgram.Names];
-
-    [Theory]
-    [MemberData(nameof(Releases))]
-    public async Task ReleasedCommandsKeepTheirBehavior(string release)
+    [Fact]
+    public async Task ReleasedCommandsKeepTheirBehavior()
     {
+        const string Release = ReleasedProgram.Commit;
         Assert.SkipWhen(
-            s_isWriting && !(await Qublk.RunAsync(s_home, "--version")).Output.Contains($"+{release}"),
-            $"only the program of {release} may record its answers");
-        string path = Path.Combine(s_home, $"{release}.txt");
+            s_isWriting && !(await Qublk.RunAsync(s_home, "--version")).Output.Contains($"+{Release}"),
+            $"only the program of {Release} may record its answers");
+        string path = Path.Combine(s_home, $"{Release}.txt");
         string[] lines = await File.ReadAllLinesAsync(path);
         var written = new List<string>();
         var problems = new List<string>();

@@ -31,21 +31,6 @@ public sealed class RepeatTests
         Assert.Empty(AutomationPage.ClusterCommands.Keys.Except(_run, StringComparer.Ordinal));
     }
 
-    [Fact]
-    [Trait("Kind", "Delivery")]
-    public async Task TheDaemonsMayBeThoseOfTheFirstRelease()
-    {
-        string[] released = await ReleasedProgram.CommandAsync();
-        await using TestCluster cluster = await TestCluster.PrepareAsync(4, node => node.Program = released);
-        await cluster.GuardAsync(async () =>
-        {
-            await JoinAsync(cluster);
-
-            // That release keeps a job in the daemon that was asked, where only a later run can find it.
-            await ChangeVolumesAsync(cluster.Alpha, null);
-        });
-    }
-
     private async Task JoinAsync(TestCluster cluster)
     {
         TestNode alpha = cluster.Alpha;
@@ -66,12 +51,11 @@ public sealed class RepeatTests
             .Count(node => node.GetProperty("isVoter").GetBoolean()));
     }
 
-    private async Task ChangeVolumesAsync(TestNode one, TestNode? other)
+    private async Task ChangeVolumesAsync(TestNode one, TestNode other)
     {
         const string Create = "volume create db --size 4M --node alpha --node beta --node gamma";
         await RepeatAsync(one, other, $"{Create} --if-not-exists --wait");
-        (await one.TypeAsync(Create))
-            .Refused(Busy, other is null ? "there is a volume db" : "volume db already exists");
+        (await one.TypeAsync(Create)).Refused(Busy, "volume db already exists");
         (await one.TypeAsync("volume create db --size 8M --checksums --if-not-exists"))
             .Refused(Busy, "size is 4 MiB, not 8 MiB; checksums is false, not true");
         foreach (string line in (string[])

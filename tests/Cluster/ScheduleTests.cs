@@ -12,7 +12,6 @@ public sealed class ScheduleTests
 {
     private const int Usage = 2;
     private const int NotFound = 5;
-    private const int Busy = 6;
 
     [Fact]
     public async Task ANightlyBackupWithAMonthlyTrialIsThreeCommands()
@@ -141,38 +140,6 @@ public sealed class ScheduleTests
             Assert.Contains("keeps 1 weekly", (await other.TypeAsync("snapshot schedule show db")).Output);
             await ChangesOnceAsync(other, "snapshot schedule clear db");
             Assert.Contains("db@mine", (await other.TypeAsync("snapshot list db")).Output);
-        });
-    }
-
-    [Fact]
-    public async Task AnOlderNodeHoldsSchedulesBack()
-    {
-        string[] released = await ReleasedProgram.CommandAsync();
-        await using TestCluster cluster = await TestCluster.StartAsync();
-        await cluster.GuardAsync(async () =>
-        {
-            TestNode alpha = cluster.Alpha;
-            string repo = $"{alpha.Run}/repo";
-            await alpha.ServeAsync("db", "--node", "alpha", "--node", "beta");
-            await alpha.DoAsync("backup", "init", repo);
-            string[] lines = ["snapshot schedule set db --daily 7", $"backup schedule set {repo} db"];
-            await cluster.Gamma.RestartAsync(released);
-            await TestCluster.UntilAsync(alpha, status => status.Member("leader") is not null, "is led");
-            foreach (string line in lines)
-            {
-                (await alpha.TypeAsync(line)).Refused(Busy, "node gamma runs an older program");
-            }
-
-            // A backup by hand needs no new metadata; only its result is not kept.
-            Assert.Contains("older program", (await alpha.DoAsync("backup", "run", repo, "db")).Error);
-            await cluster.Gamma.RestartAsync(Qublk.Command);
-            await TestCluster.UntilAsync(
-                cluster.Gamma, status => status.Member("leader") is not null, "is led");
-            (await alpha.TypeAsync("snapshot schedule clear db")).Done();
-            (await alpha.TypeAsync("backup schedule clear db")).Done();
-            Assert.Equal(0, (await alpha.StatusAsync()).Member("level")?.GetInt32() ?? 0);
-            (await alpha.TypeAsync(lines[0])).Done();
-            Assert.Equal(7, (await alpha.StatusAsync()).GetProperty("level").GetInt32());
         });
     }
 

@@ -399,7 +399,7 @@ internal sealed class TestCluster : IAsyncDisposable
         return log.Length <= Shown ? log : "..." + log[^Shown..];
     }
 
-    // The frontends start a moment after the replicas are in sync, and after older releases show "serving".
+    // The frontends start a moment after the replicas are in sync.
     private static bool LacksExport(JsonElement volume) => volume.Member("attachment") is { } there &&
         there.Member("requested")?.Member("nbd") is not null && there.Member("nbd") is null;
 }

@@ -100,22 +100,6 @@ public sealed class WitnessNodeTests
     }
 
     [Fact]
-    public async Task AnOlderNodeAdmitsNoWitnessAndLetsNoneIn()
-    {
-        string[] released = await ReleasedProgram.CommandAsync();
-        await using TestCluster cluster = await TestCluster.StartAsync(
-            strangers: 1, set: node => node.Program = node.Name == "gamma" ? node.Program : released);
-        await cluster.GuardAsync(async () =>
-        {
-            string[] join = Join(cluster.Gamma, await cluster.TokenAsync(), "--witness");
-            (await cluster.Gamma.AskAsync(join)).Refused(Busy, "runs an older program", "upgrade plan");
-            await cluster.Alpha.RestartAsync(Qublk.Command);
-            (await cluster.Gamma.AskAsync(join)).Refused(Busy, "node beta runs an older program");
-            Assert.Equal(2, (await cluster.Alpha.GetAsync("nodes")).GetArrayLength());
-        });
-    }
-
-    [Fact]
     public async Task AWitnessThatLostItsCardIsReplacedByAWitness()
     {
         await using TestCluster cluster = await TestCluster.StartWithWitnessAsync();

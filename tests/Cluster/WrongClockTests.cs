@@ -71,9 +71,12 @@ public sealed class WrongClockTests
                 cluster.Nodes.ToList().ForEach(node => node.SetClock(default));
                 await host.StartAsync();
                 await TestCluster.UntilInSyncAsync(next, "db");
-                await TestCluster.UntilAsync(
-                    next, status => status.Member("level")?.GetInt32() == ClusterRules.PauseLevel,
-                    "has forgotten the failover");
+                if (failover == 0)
+                {
+                    var files = new MetadataFiles(Path.Combine(next.Data, "metadata"));
+                    await Wait.UntilAsync(() => files.ReadView()!.State.Volumes.Single().Failovers is null);
+                }
+
                 host = next;
             }
 

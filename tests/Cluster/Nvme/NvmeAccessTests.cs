@@ -153,17 +153,6 @@ public sealed class NvmeAccessTests
         _ = await alpha.TellsAsync("web", "nvme-secrets-differ");
     });
 
-    [Fact]
-    public async Task ANodeOfAnOlderReleaseHoldsItBack()
-    {
-        string[] released = await ReleasedProgram.CommandAsync("788a804");
-        await using TestCluster cluster = await TestCluster.StartAsync(
-            nodes: 2, set: node => node.Program = node.Name == "beta" ? released : node.Program);
-        await cluster.Alpha.CreateAsync("db", "--node", "alpha");
-        (await cluster.Alpha.AskAsync("volume", "attach", "db", "--nvme", Host, "--node", "beta"))
-            .Refused(6, "upgrade");
-    }
-
     private static void IsRefusedForGood(TestNode node, string subsystem, string name)
     {
         using var host = new BlockingHost(node.Port());

@@ -165,12 +165,18 @@ public sealed class PlannerTests
     [Trait("Kind", "Long")]
     public async Task ALeaderOfAnotherReleaseFinishesADrain(bool isUpgrade)
     {
-        string[] released = await ReleasedProgram.CommandAsync("788a804");
+        string[] released = await ReleasedProgram.CommandAsync();
         await using TestCluster cluster = await TestCluster.StartAsync(
-            nodes: 2, set: node => node.Program = isUpgrade || node.Name == "beta" ? released : node.Program);
+            nodes: 2, set: node => node.Program = released);
         await cluster.GuardAsync(async () =>
         {
             TestNode alpha = cluster.Alpha;
+            if (!isUpgrade)
+            {
+                await alpha.RestartAsync(Qublk.Command);
+                await TestCluster.UntilChangedAsync(alpha);
+            }
+
             (string drain, TestDisk small, byte[] bytes) = await BeginStuckDrainAsync(cluster);
             await alpha.KillAsync();
             small.MakeRoom();

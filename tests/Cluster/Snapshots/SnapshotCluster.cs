@@ -30,12 +30,11 @@ internal sealed class SnapshotCluster(TestCluster cluster, string kind)
     public Dictionary<string, byte[]> Taken { get; } = new(StringComparer.Ordinal);
 
     public static async Task RunAsync(
-        string kind, Func<SnapshotCluster, Task> test, bool hasChecksums = false, string? release = null)
+        string kind, Func<SnapshotCluster, Task> test, bool hasChecksums = false)
     {
         Assert.SkipUnless(Signals.IsRoot, "mounts need root");
-        string[] program = release is null ? Qublk.Command : await ReleasedProgram.CommandAsync(release);
         await using TestCluster cluster = await TestCluster.PrepareAsync(
-            3, node => (node.Settings["snapshot_room"], node.Program) = ("60%", program));
+            3, node => node.Settings["snapshot_room"] = "60%");
         await cluster.GuardAsync(async () =>
         {
             var own = new SnapshotCluster(cluster, kind);

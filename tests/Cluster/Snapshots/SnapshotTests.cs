@@ -1,7 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
-using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Snapshots;
 using Ublk.Testing;
 using Xunit;
@@ -32,50 +31,6 @@ public sealed class SnapshotTests
             await RottenAsync(cluster);
         });
     }
-
-    [Fact]
-    public async Task AnOlderNodeTakesNoSnapshotAndHidesNone()
-    {
-        string[] released = await ReleasedProgram.CommandAsync();
-        await using TestCluster cluster = await TestCluster.StartAsync(
-            nodes: 2, set: node => node.Program = node.Name == "beta" ? released : node.Program);
-        await cluster.GuardAsync(async () =>
-        {
-            TestNode alpha = cluster.Alpha;
-            using AdminClient client = alpha.Client();
-            await alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 2 * Mebibyte });
-            byte[] written = await alpha.FillAsync("db", 2, seed: 1);
-            await alpha.TakeAsync(Of("db")).IsRefusedAsync(
-                ExitCode.Busy, "on beta is served by release 0.1", "--local");
-            Assert.Equal("alpha", (await alpha.TakeAsync(Of("db", "one") with { Local = true }))[0].Node);
-            Assert.Empty((await client.CallAsync(SnapshotApi.Snapshots, default)).Unanswered);
-            _ = await client.CallAsync(VolumeApi.MoveVolume.For("db"), new MoveRequest("beta"), default);
-            await alpha.TakeAsync(Of("db")).IsRefusedAsync(
-                ExitCode.Busy, "its host beta runs release 0.1");
-            AreSame(written, await alpha.BytesAsync("db@one"));
-            await GuardedAsync(cluster);
-        });
-    }
-
-    [Fact]
-    public Task SnapshotsOfTheSecondReleaseAreAdopted() => SnapshotCluster.RunAsync("xfs", async db =>
-    {
-        await db.ChangeAsync();
-        await db.Alpha.DoAsync("snapshot", "create", "db", "--name", "old");
-        db.Taken["old"] = [.. db.Present];
-        await db.ChangeAsync();
-        await db.Alpha.DoAsync("volume", "detach", "db");
-        foreach (TestNode node in db.Nodes)
-        {
-            await node.TerminateAsync();
-            node.Program = Qublk.Command;
-            await node.StartAsync();
-        }
-
-        await db.AllCopiesAreRightAsync();
-        await db.Alpha.DoAsync("snapshot", "rollback", "db@old", "--yes");
-        AreSame(db.Taken["old"], await db.Alpha.BytesAsync("db"));
-    }, release: "d390aba");
 
     private static async Task RottenAsync(TestCluster cluster)
     {
@@ -203,27 +158,5 @@ public sealed class SnapshotTests
         Assert.Empty(Directory.GetFileSystemEntries(
             cluster.Nodes.Single(node => node.Name == single.Node).FolderOf(null), $"{single.Mark[..32]}*"));
         AreSame(bytes, await alpha.BytesAsync("db@single"));
-    }
-
-    // No other replica would get a snapshot that the metadata cannot record.
-    private static async Task GuardedAsync(TestCluster cluster)
-    {
-        TestNode alpha = cluster.Alpha;
-        using AdminClient client = alpha.Client();
-        string node = (await client.CallAsync(SnapshotApi.Snapshot.For("db", "one"), default)).Node;
-        uint replica = (await client.CallAsync(VolumeApi.Volume.For("db"), default)).Replicas.Single(
-            one => one.Node == node).Id;
-        string[] words = ["db@one", "--drop-snapshots"];
-        await client.CallAsync(VolumeApi.RemoveReplica.For("db", replica), new ReplicaRequest(), default)
-            .IsRefusedAsync(ExitCode.Busy, words);
-        await client.CallAsync(VolumeApi.ReplaceReplica.For("db", replica), new ReplicaRequest(), default)
-            .IsRefusedAsync(ExitCode.Busy, words);
-        await client.CallAsync(NodeApi.DrainNode.For(node), new DrainRequest(), default).IsRefusedAsync(
-            ExitCode.Busy, words);
-        Assert.All(
-            (await client.CallAsync(ClusterApi.Status, default)).Nodes,
-            one => Assert.Equal(NodeStanding.Active, one.Standing));
-        await client.CallAsync(SnapshotApi.RollBack, new(["db@one"]), default)
-            .IsRefusedAsync(ExitCode.Busy, "runs an older program");
     }
 }

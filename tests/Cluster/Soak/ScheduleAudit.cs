@@ -35,7 +35,7 @@ internal sealed class ScheduleAudit(AgingCluster sites)
     /// <summary>What a copy of the checked volume must hold if it was begun today.</summary>
     public VolumeModel ModelOfToday() => _today();
 
-    /// <summary>Sets the schedules, which run at once, while the daemons know only format 1.</summary>
+    /// <summary>Sets the schedules, which run at once. A later event upgrades the repository.</summary>
     public async Task SetAsync()
     {
         TestNode node = sites.Oldest;

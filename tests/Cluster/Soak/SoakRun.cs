@@ -81,7 +81,7 @@ internal sealed class SoakRun(AgingCluster sites, SoakPlan plan, Measurements me
         var events = new SoakEvents(sites, schedules);
         await Task.WhenAll(events.RenewAccessAsync(), schedules.SetAsync());
         await events.CheckStandbyAsync();
-        await HappenAsync("the sites are upgraded from release 0.4", events.UpgradeAsync);
+        await HappenAsync("the sites are upgraded from release 0.5", events.UpgradeAsync);
         for (int day = 1; day <= plan.Days; day++)
         {
             (int writes, long commits) = (sites.Load.Model.Writes, sites.Guest.Commits);

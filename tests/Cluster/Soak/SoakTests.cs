@@ -27,7 +27,7 @@ public sealed class SoakTests
         Assert.SkipUnless(
             File.Exists("/dev/fuse") && File.Exists("/dev/loop-control"),
             "this kernel has no FUSE, or no loop devices");
-        string[] released = await ReleasedProgram.CommandAsync("e7d0bda");
+        string[] released = await ReleasedProgram.CommandAsync();
         try
         {
             await using TestCluster first = await StartSiteAsync(0, ["xfs", "ext4", "xfs", "ext4"], released);

@@ -13,8 +13,8 @@ public sealed class PlannedSwitchTests
     public Task ASwitchFailsIfItsSourceIsTakenBack() => SmallSites.RunAsync(TakeBackAsync);
 
     [Fact]
-    public Task ASwitchFailsIfAnOlderSourceIsTakenBack() => SmallSites.RunAsync(
-        TakeBackAsync, async both => both.Alpha.Program = await ReleasedProgram.CommandAsync("788a804"));
+    public Task ASwitchFailsIfASourceOfTheReleaseIsTakenBack() => SmallSites.RunAsync(
+        TakeBackAsync, async both => both.Alpha.Program = await ReleasedProgram.CommandAsync());
 
     [Fact]
     public Task ASwitchIsCalledOffWithoutItsSource() => SmallSites.RunAsync(async (a, b) =>
