@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text.Json;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Xunit;
@@ -10,6 +11,7 @@ namespace Ublk.Tests.Cluster;
 public sealed class UpgradeTests
 {
     private const int BadImage = 7;
+    private const int ReleasedLevel = 18;
 
     private readonly Dictionary<long, string?> _kindsOfJobs = [];
 
@@ -24,12 +26,14 @@ public sealed class UpgradeTests
             (TestNode alpha, TestNode host, TestNode gamma) = (cluster.Alpha, cluster.Beta, cluster.Gamma);
             await host.ServeAsync("db", "--checksums");
             await using BlockLoad load = await BlockLoad.StartAsync(host.SocketOf("db"), "db");
+            Assert.InRange(LevelOf(await alpha.StatusAsync()), 0, ReleasedLevel - 1);
 
             // The release's commands come first, so that the new voter applies them at the old level.
             await InstallAsync(cluster, alpha, Qublk.Command, load);
             await ElectAsync(cluster, leader => leader.IsReleased());
             await ChangeAsync(cluster, gamma);
             await ChangeAsync(cluster, alpha);
+            await IsHeldBackAsync(cluster, "beta gamma");
             await FailOverAndBackAsync(cluster, load);
 
             await InstallAsync(cluster, alpha, released, load);
@@ -39,11 +43,46 @@ public sealed class UpgradeTests
             await ElectAsync(cluster, leader => !leader.IsReleased());
             await ChangeAsync(cluster, host);
             await ChangeAsync(cluster, gamma);
+            await IsHeldBackAsync(cluster, "beta");
 
-            await InstallAsync(cluster, host, Qublk.Command, load);
+            // The last node of the release holds the level back while it is down, too.
+            await UntilSafeAsync(cluster, host);
+            await host.TerminateAsync();
+            await cluster.UntilMissedAsync(host);
+            await TestCluster.UntilChangedAsync(alpha);
+            await IsHeldBackAsync(cluster, "beta");
+
+            host.Program = host.OperatorProgram = Qublk.Command;
+            await host.StartAsync();
+            await Task.WhenAll(cluster.Nodes.Select(UntilRisenAsync));
+            await load.GoOnAsync(100);
+            await UntilSafeAsync(cluster, host);
             await ChangeAsync(cluster, host);
             await load.FinishAsync();
             await cluster.DetachAndCompareAsync(host, "db");
+
+            await alpha.TerminateAsync();
+            alpha.Program = alpha.OperatorProgram = released;
+            await RefusesDirectoryAsync(alpha, ClusterRules.Level);
+        });
+    }
+
+    [Fact]
+    public async Task ADirectoryThatMissedTheLevelGetsItLater()
+    {
+        string[] released = await ReleasedProgram.CommandAsync();
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            nodes: 2, diskMebibytes: 160, set: node => node.Program = released);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode full = cluster.Beta;
+            await full.RestartAsync(Qublk.Command);
+            cluster.Disks[1].Fill();
+            await cluster.Alpha.RestartAsync(Qublk.Command);
+            await TestCluster.UntilAsync(full, status => LevelOf(status) > ReleasedLevel, "has risen");
+            Assert.InRange(LevelOf(Read(IdentityOf(full))), 0, ReleasedLevel);
+            cluster.Disks[1].MakeRoom();
+            await UntilRisenAsync(full);
         });
     }
 
@@ -166,6 +205,26 @@ public sealed class UpgradeTests
         }
     }
 
+    // Alpha runs today's program, and has proposed a command.
+    private static async Task IsHeldBackAsync(TestCluster cluster, string releasedNodes)
+    {
+        Assert.Equal(ReleasedLevel, LevelOf(await cluster.Alpha.StatusAsync()));
+        Assert.All(cluster.Nodes, node => Assert.InRange(LevelOf(Read(IdentityOf(node))), 0, ReleasedLevel));
+        JsonElement plan = await cluster.Alpha.GetAsync("upgrade");
+        JsonElement[] abilities = [.. plan.GetProperty("abilities").EnumerateArray()];
+        Assert.Contains(abilities, ability => LevelOf(ability) > ReleasedLevel);
+        Assert.All(abilities.Where(ability => LevelOf(ability) > ReleasedLevel), ability => Assert.Equal(
+            releasedNodes, string.Join(' ', ability.GetProperty("heldBackBy").EnumerateArray())));
+        Assert.All(abilities, ability => Assert.Equal(
+            LevelOf(ability) <= ReleasedLevel, ability.GetProperty("isAvailable").GetBoolean()));
+    }
+
+    private static Task UntilRisenAsync(TestNode node) => TestCluster.UntilAsync(
+        node,
+        status => LevelOf(status) == ClusterRules.Level &&
+            LevelOf(Read(IdentityOf(node))) == ClusterRules.Level,
+        "its status and its directory have today's level");
+
     private static async Task RefusesDirectoryAsync(TestNode node, int level)
     {
         string[] files = FilesOf(node);
@@ -175,6 +234,8 @@ public sealed class UpgradeTests
             .Refused(BadImage, $"level {level}");
         Assert.Equal(files, FilesOf(node));
     }
+
+    private static int LevelOf(JsonElement json) => json.Member("level")?.GetInt32() ?? 0;
 
     private static ulong RevisionOf(JsonElement state) => state.GetProperty("revision").GetUInt64();
 
