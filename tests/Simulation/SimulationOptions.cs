@@ -180,9 +180,6 @@ internal sealed partial record SimulationOptions
     /// <summary>Rewritten regions in a row after which few are compared; 0: few ever are.</summary>
     public int RewriteStreak { get; init; } = 4;
 
-    /// <summary>The optional parts of the protocol that replicas know.</summary>
-    public Wire.Messages.SessionFeatures Features { get; init; } = Wire.Messages.ProtocolVersion.Features;
-
     /// <summary>Regions that a replica marks at once for a scattered writer.</summary>
     public int AreaRegions { get; init; } = 1;
 

@@ -91,7 +91,7 @@ internal sealed partial class Admissions
             ReplicaMask sources = _volume.Replicas.Counting;
             foreach (int place in _volume.Replicas.Counting)
             {
-                sources = sources.Set(place, _effects.FeaturesOf(place).HasFlag(SessionFeatures.Holes));
+                sources = sources.Set(place, _effects.IsOpen(place));
             }
 
             if (!sources.IsEmpty)
@@ -150,14 +150,13 @@ internal sealed partial class Admissions
     {
         (long OffsetBytes, int LengthBytes) range = StoreFormat.RangeOfRegion(region, _membership.SizeBytes);
         bool isNew = join.Backlog!.New.Contains(region);
-        SessionFeatures ofBoth = _effects.FeaturesOf(source) & _effects.FeaturesOf(target);
         join.Rewrites ??= new RewriteStreak(_options.RewriteStreak);
         return new RegionCopy(
             Copies, region, range, source, ReplicaMask.Of(target),
             join.HasFailed ? ReplicaMask.Of(target) : default, [], mendsSource: false)
         {
             IsNew = isNew || range.LengthBytes == StoreFormat.RegionBytes && join.Rewrites.TakeUncompared(),
-            Changes = !isNew && !join.HasFailed && ofBoth.HasFlag(SessionFeatures.Changes)
+            Changes = !isNew && !join.HasFailed && _effects.IsOpen(source) && _effects.IsOpen(target)
                 ? new(Copies, target) : null,
         };
     }

@@ -174,7 +174,7 @@ internal sealed partial class Admissions : IReplicaAnswers
     {
         if (join.IsListed)
         {
-            if (_effects.FeaturesOf(place).HasFlag(SessionFeatures.Holes))
+            if (_effects.IsOpen(place))
             {
                 join.Survey ??= new(_options.Epoch, _ids, _effects, _volume!, place, join.Backlog!);
             }

@@ -58,9 +58,9 @@ public interface IPrimaryEffects : IReplicaSender
     /// <param name="text">A human-readable explanation.</param>
     void Close(int replica, CloseReason reason, string text);
 
-    /// <summary>The optional features that both sides of its session support.</summary>
+    /// <summary>Whether its session is open. It may have closed before the writer is told.</summary>
     /// <param name="replica">The replica's place.</param>
-    SessionFeatures FeaturesOf(int replica);
+    bool IsOpen(int replica);
 
     /// <summary>Ask for one call of <see cref="VolumePrimary.OnAlarm"/>, in place of earlier ones.</summary>
     /// <param name="at">When; the highest value for never.</param>

@@ -55,7 +55,7 @@ internal sealed class Join(JoinStage stage)
     /// <summary>The missing regions that it has reported; null before its report.</summary>
     public CopyBacklog? Backlog { get; set; }
 
-    /// <summary>The search for holes among them; null before its report, and for older programs.</summary>
+    /// <summary>The search for holes among them; null before its report.</summary>
     public HoleSurvey? Survey { get; set; }
 
     /// <summary>What comparing its regions has shown; null before the first copy.</summary>

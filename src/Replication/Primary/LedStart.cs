@@ -109,7 +109,7 @@ internal sealed class LedStart
         LedStart? best = null;
         foreach (int place in targets.Count > 1 && plan.Failed.IsEmpty ? targets : outage)
         {
-            if (claims[place] is { TellsUncommitted: true } claim && (!claim.IsVoid || outage.Has(place)))
+            if (claims[place] is { } claim && (!claim.IsVoid || outage.Has(place)))
             {
                 GrainMap lacks = plan.LacksOf(place);
                 bool hasParted = claim.LastHistory.Epoch != history.Former;

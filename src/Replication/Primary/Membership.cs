@@ -80,13 +80,13 @@ internal sealed class Membership
         }
     }
 
-    /// <summary>Whether no change is under way, and every replica votes and offers a feature.</summary>
-    public bool AllVoteAndOffer(SessionFeatures feature)
+    /// <summary>Whether no change is under way, and every replica votes and has an open session.</summary>
+    public bool AllVoteAndAreOpen()
     {
         for (int place = 0; place < _members.Length; place++)
         {
             bool isAgainst = Current.Members.Has(place)
-                ? (_effects.FeaturesOf(place) & feature) != feature : _members[place] is not null;
+                ? !_effects.IsOpen(place) : _members[place] is not null;
             if (isAgainst)
             {
                 return false;

@@ -1,6 +1,5 @@
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
-using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Primary;
 
@@ -50,8 +49,7 @@ internal sealed partial class Promotion
         ReplicaMask leaders = default;
         foreach (int place in _targets)
         {
-            bool isOffered = _effects.FeaturesOf(place).HasFlag(SessionFeatures.Outage);
-            leaders = leaders.Set(place, isOffered && _claims[place]!.Missing.Count == 0);
+            leaders = leaders.Set(place, _effects.IsOpen(place) && _claims[place]!.Missing.Count == 0);
         }
 
         return _options.Configuration.HasWriteQuorum(leaders) ? leaders : default;

@@ -70,10 +70,7 @@ internal sealed class ReplicaClaim
 
     public IReadOnlyDictionary<long, Digest> VersionDigests => _digests;
 
-    /// <summary>Whether it has reported which regions may hold data that is not durable on W.</summary>
-    public bool TellsUncommitted { get; private set; }
-
-    /// <summary>Those regions, if it has reported them.</summary>
+    /// <summary>The regions that may hold data that is not durable on W.</summary>
     public IReadOnlySet<long> Uncommitted => _uncommitted;
 
     /// <summary>
@@ -116,7 +113,9 @@ internal sealed class ReplicaClaim
     /// <returns>Whether it is the next one, and in order.</returns>
     public bool TryAdd(scoped in ClaimEntries entries)
     {
-        if (IsComplete || entries.Part != Parts)
+        // Without its last list, a claim would say that all its data is durable on W.
+        bool endsEarly = !entries.HasMore && entries.List != ClaimList.Uncommitted;
+        if (IsComplete || entries.Part != Parts || endsEarly)
         {
             return false;
         }
@@ -148,7 +147,6 @@ internal sealed class ReplicaClaim
             _digests[digest.Page] = digest.Digest;
         }
 
-        TellsUncommitted |= entries.List == ClaimList.Uncommitted;
         foreach (IntentRun run in entries.Uncommitted)
         {
             for (long grain = run.FirstGrain; grain < run.FirstGrain + run.Count;

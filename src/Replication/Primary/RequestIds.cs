@@ -12,7 +12,7 @@ internal sealed class RequestIds
     /// <summary>The next ID. IDs repeat after about two billion requests.</summary>
     public RequestId Next() => new(++_last & ~BackgroundBit);
 
-    /// <summary>The next ID, for a request that no host waits for. Older replicas ignore the mark.</summary>
+    /// <summary>The next ID, for a request that no host waits for.</summary>
     public RequestId NextBackground() => new(++_last | BackgroundBit);
 
     public static bool IsBackground(RequestId id) => (id.Value & BackgroundBit) != 0;

@@ -61,7 +61,7 @@ internal sealed class ScrubHoles(ScrubWorld world)
         bool canTell = Asked.Count > 1 && world.Membership.Current.Members.Count > 1;
         foreach (int place in Asked)
         {
-            canTell &= world.Effects.FeaturesOf(place).HasFlag(SessionFeatures.Holes);
+            canTell &= world.Effects.IsOpen(place);
         }
 
         if (!canTell)

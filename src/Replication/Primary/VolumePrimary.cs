@@ -285,7 +285,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
         Step();
     }
 
-    bool IVolumeEffects.CanAllSync => _membership.AllVoteAndOffer(SessionFeatures.Sync);
+    bool IVolumeEffects.CanAllSync => _membership.AllVoteAndAreOpen();
 
     void IVolumeEffects.SendOperation(int replica, in WindowOperation operation, ulong committed)
     {

@@ -111,9 +111,6 @@ public interface IReplicaEffects
     void Send<T>(int session, in T message, in IoBuffer payload)
         where T : struct, IMessage<T>, allows ref struct;
 
-    /// <summary>The optional features that both sides of a session support.</summary>
-    SessionFeatures FeaturesOf(int session) => ProtocolVersion.Features;
-
     /// <summary>End a session; none of its messages may be delivered afterwards.</summary>
     /// <param name="text">A human-readable explanation.</param>
     void Close(int session, CloseReason reason, string text);

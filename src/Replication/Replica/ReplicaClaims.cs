@@ -76,8 +76,7 @@ internal sealed class ReplicaClaims
     {
         PromiseEntry promise = promises.Current;
         var epoch = new Epoch(promise.Epoch);
-        bool tellsAll = _context.Effects.FeaturesOf(session).HasFlag(SessionFeatures.Uncommitted);
-        ClaimList last = tellsAll ? ClaimList.Uncommitted : ClaimList.VersionDigests;
+        ClaimList last = ClaimList.Uncommitted;
         _context.Effects.Send(session, new Claim
         {
             Epoch = epoch,
@@ -101,12 +100,9 @@ internal sealed class ReplicaClaims
             message with { OutOfOrder = new MessageList<OutOfOrderEntry>(part) }, last);
         SendParts(session, epoch, ClaimList.VersionDigests, VersionDigests(), static (message, part) =>
             message with { VersionDigests = new MessageList<VersionDigest>(part) }, last);
-        if (tellsAll)
-        {
-            List<IntentRun> uncommitted = Uncommitted(promises.CommittedBefore);
-            SendParts(session, epoch, ClaimList.Uncommitted, uncommitted, static (message, part) =>
-                message with { Uncommitted = new MessageList<IntentRun>(part) }, last);
-        }
+        List<IntentRun> uncommitted = Uncommitted(promises.CommittedBefore);
+        SendParts(session, epoch, ClaimList.Uncommitted, uncommitted, static (message, part) =>
+            message with { Uncommitted = new MessageList<IntentRun>(part) }, last);
     }
 
     /// <summary>Sends the list of missing regions, so that the primary copies them.</summary>

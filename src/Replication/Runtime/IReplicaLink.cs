@@ -18,9 +18,6 @@ internal interface IReplicaLink
     /// <summary>Whether the replica is known to punch holes instead of writing zeros.</summary>
     bool CanPunch { get; }
 
-    /// <summary>The optional features that both sides of the open session support.</summary>
-    SessionFeatures Features { get; }
-
     /// <summary>Opens the next session.</summary>
     void Open();
 

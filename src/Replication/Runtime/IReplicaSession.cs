@@ -14,9 +14,6 @@ internal interface IReplicaSession
     /// <typeparam name="T">Type of the message.</typeparam>
     void Answer<T>(in T message, in IoBuffer payload) where T : struct, IMessage<T>, allows ref struct;
 
-    /// <summary>The optional features that both sides support.</summary>
-    SessionFeatures Features { get; }
-
     /// <summary>Ends the session; the replica gets no further calls for it.</summary>
     void End(CloseReason reason, string text);
 }

@@ -23,9 +23,6 @@ internal sealed class LocalLink(LocalReplica replica, VolumeMemory memory) : IRe
 
     public bool CanPunch => replica.Driver?.CanPunch != false; // A closed replica is sent nothing.
 
-    /// <inheritdoc cref="IReplicaLink.Features"/>
-    public SessionFeatures Features => ProtocolVersion.Features;
-
     /// <summary>While set, messages for the replica stay queued.</summary>
     public bool IsHeld { get; set; }
 

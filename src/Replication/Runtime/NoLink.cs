@@ -14,8 +14,6 @@ internal sealed class NoLink : IReplicaLink
 
     public bool CanPunch => true; // An empty place must not prevent fast zeroing.
 
-    public SessionFeatures Features => SessionFeatures.None;
-
     public void Open() => throw new InvalidOperationException("this place has no reachable replica");
 
     public void Send<T>(in T message) where T : struct, IMessage<T>, allows ref struct => Open();

@@ -118,9 +118,6 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     public bool CanPunch => false; // The protocol does not report this.
 
     /// <inheritdoc/>
-    public SessionFeatures Features => IsOpen ? (SessionFeatures)_running!.Features : SessionFeatures.None;
-
-    /// <inheritdoc/>
     public void Open() => IsOpen = true;
 
     /// <inheritdoc/>

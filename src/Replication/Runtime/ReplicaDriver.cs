@@ -349,9 +349,6 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         }
     }
 
-    SessionFeatures IReplicaEffects.FeaturesOf(int session) =>
-        _sessions.TryGetValue(session, out IReplicaSession? peer) ? peer.Features : SessionFeatures.None;
-
     void IReplicaEffects.Close(int session, CloseReason reason, string text)
     {
         if (_sessions.Remove(session, out IReplicaSession? peer))

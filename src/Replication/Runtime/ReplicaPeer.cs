@@ -83,8 +83,6 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         FlushLater();
     }
 
-    SessionFeatures IReplicaSession.Features => (SessionFeatures)Session.Features;
-
     void IReplicaSession.End(CloseReason reason, string text)
     {
         _number = 0;
@@ -176,10 +174,7 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
             _replica!.Inbox = _inbox;
             _inbox!.OnWrite(write.Sequence);
             _outbox!.OnWrite(write, payload);
-            if (Has(SessionFeatures.Congestion))
-            {
-                _bulk!.OnWrite(write.Sequence.Value, head.PayloadBytes, Applied);
-            }
+            _bulk!.OnWrite(write.Sequence.Value, head.PayloadBytes, Applied);
         }
 
         _replica!.Replica.Driver!.OnMessage(_number, head, payload);
@@ -230,17 +225,13 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         _outbox?.CloseLink();
     }
 
-    private bool Has(SessionFeatures feature) => (Session.Features & (ulong)feature) != 0;
-
-    // Before the reply, so that the writer pauses before that lets it send more. An older writer would slow
-    // only its host for the pieces of a copy.
+    // Before the reply, so that the writer pauses before that lets it send more.
     private void TellOfPause(MessageKind reply)
     {
         long pauseNs = reply switch
         {
             MessageKind.Applied => _bulk!.OnApplied(Applied, _server.Now),
-            MessageKind.Copied or MessageKind.CopyChunk when Has(SessionFeatures.Changes) =>
-                _bulk!.OnPiece(_server.Now),
+            MessageKind.Copied or MessageKind.CopyChunk => _bulk!.OnPiece(_server.Now),
             _ => 0,
         };
         if (pauseNs > 0)

@@ -416,7 +416,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         _links[replica].Close(reason, text);
     }
 
-    SessionFeatures IPrimaryEffects.FeaturesOf(int replica) => _links[replica].Features;
+    bool IPrimaryEffects.IsOpen(int replica) => _links[replica].IsOpen;
 
     void IPrimaryEffects.SetAlarm(long at) => _loop.ScheduleAt(_alarm, at);
 

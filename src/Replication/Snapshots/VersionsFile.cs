@@ -41,7 +41,7 @@ internal static class VersionsFile
             writer.Write(versions[first]);
         }
 
-        // They come last, where older programs do not read.
+        // They come last, because the files of early releases end before them.
         foreach (EpochTag tag in table.Tags)
         {
             writer.Write(tag.Bits);

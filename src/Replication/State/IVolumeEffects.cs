@@ -32,8 +32,8 @@ public interface IVolumeEffects
     void SendFlush(int replica, ulong through);
 
     /// <summary>
-    /// Whether every replica that has a place votes, and understands <see cref="SendSync"/>. Otherwise a
-    /// recovery might prefer one that has not synced.
+    /// Whether every replica that has a place votes, and has an open session. Otherwise a recovery might
+    /// prefer one that has not synced.
     /// </summary>
     bool CanAllSync { get; }
 

@@ -3,8 +3,7 @@ using Ublk.Wire.Ids;
 namespace Ublk.Wire.Messages;
 
 /// <summary>
-/// Asks which blocks of a region may have changed. Answered by <see cref="ChangedBlocks"/>. It needs
-/// <see cref="SessionFeatures.Changes"/>.
+/// Asks which blocks of a region may have changed. Answered by <see cref="ChangedBlocks"/>.
 /// </summary>
 /// <param name="Since">
 /// Later changes are listed. With None, a replica that misses the region chooses the last position at which

@@ -4,7 +4,7 @@ namespace Ublk.Wire.Messages;
 
 /// <summary>
 /// Asks which of some regions are holes, without reading them. Answered by <see cref="Holes"/>. A list
-/// message, which needs <see cref="SessionFeatures.Holes"/>.
+/// message.
 /// </summary>
 public readonly ref struct HolesRequest : IMessage<HolesRequest>
 {

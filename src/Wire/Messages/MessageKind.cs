@@ -12,10 +12,13 @@ public static class ProtocolVersion
     /// </summary>
     public const byte Oldest = 1;
 
-    /// <summary>All optional features that this program supports.</summary>
-    public static SessionFeatures Features =>
+    /// <summary>The features of release 0.5. A peer that lacks one of them is refused.</summary>
+    internal const SessionFeatures RequiredFeatures =
         SessionFeatures.All | SessionFeatures.Holes | SessionFeatures.Outage | SessionFeatures.Changes |
         SessionFeatures.Relay;
+
+    /// <summary>All features that this program offers.</summary>
+    public static SessionFeatures Features => RequiredFeatures;
 }
 
 /// <summary>The first field of every message. Numbers are grouped by tens and never used again.</summary>

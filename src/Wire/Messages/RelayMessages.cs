@@ -4,7 +4,7 @@ namespace Ublk.Wire.Messages;
 
 /// <summary>
 /// Names a replica that is to get the payload of the <see cref="Write"/> that follows. A replica that has
-/// both messages from the writer passes them on to that one. It needs <see cref="SessionFeatures.Relay"/>.
+/// both messages from the writer passes them on to that one.
 /// </summary>
 public readonly record struct Relay(Epoch Epoch, VolumeId Volume, ReplicaId Replica) : IMessage<Relay>
 {

@@ -120,17 +120,19 @@ public enum ClaimList : byte
     /// <summary>Digests of the pages of region versions: <see cref="VersionDigest"/>.</summary>
     VersionDigests = 4,
     /// <summary>
-    /// Grains that may hold data that is not on stable media on W replicas: <see cref="IntentRun"/>. Sent
-    /// only if both sides offer <see cref="SessionFeatures.Uncommitted"/>.
+    /// Grains that may hold data that is not on stable media on W replicas: <see cref="IntentRun"/>. It is
+    /// the last list of every claim, even if it is empty.
     /// </summary>
     Uncommitted = 5,
 }
 
-/// <summary>Optional protocol features; each is used if both sides of a connection offer it.</summary>
+/// <summary>
+/// The features that a side offers in its handshake. A node refuses a peer that lacks one of these seven.
+/// </summary>
 [Flags]
 public enum SessionFeatures : ulong
 {
-    /// <summary>No optional features.</summary>
+    /// <summary>No features.</summary>
     None = 0,
     /// <summary>
     /// Claims list the grains that may not be on stable media on W replicas:
@@ -152,7 +154,7 @@ public enum SessionFeatures : ulong
     /// <summary>The replica understands <see cref="Messages.Relay"/> and <see cref="WriteHead"/>.</summary>
     Relay = 64,
     /// <summary>
-    /// All features of release 0.3. Callers compile this value in, so it cannot grow;
+    /// The first three features. Callers compile this value in, so it cannot grow;
     /// <see cref="ProtocolVersion.Features"/> also has the later ones.
     /// </summary>
     All = Uncommitted | Sync | Congestion,

@@ -43,6 +43,13 @@ internal readonly record struct Greeting(GreetingRefusal? Refusal, byte Version,
             // node by address.
             refusal = new(CloseReason.NotTrusted, $"peer node {theirs.Node} is this node itself, or invalid");
         }
+        else if ((options.Features & (ulong)ProtocolVersion.RequiredFeatures & ~theirs.Features) != 0)
+        {
+            refusal = new(
+                CloseReason.Version,
+                $"node {theirs.Node} runs a release before 0.5; upgrade it to 0.5 first, or stop all nodes " +
+                "and upgrade them together");
+        }
 
         return new Greeting(refusal, version, options.Features & theirs.Features);
     }

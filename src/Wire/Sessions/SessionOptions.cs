@@ -19,7 +19,9 @@ public sealed record SessionOptions
     public (byte Oldest, byte Newest) Versions { get; init; } =
         (ProtocolVersion.Oldest, ProtocolVersion.Current);
 
-    /// <summary>One bit for each optional feature offered.</summary>
+    /// <summary>
+    /// One bit for each feature offered. The peer must offer those among bits 0 to 6 too, or is refused.
+    /// </summary>
     public ulong Features { get; init; } = (ulong)ProtocolVersion.Features;
 
     /// <summary>

@@ -261,8 +261,7 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
         }
     }
 
-    SessionFeatures IPrimaryEffects.FeaturesOf(int replica) =>
-        OpenTo(replica) is null ? SessionFeatures.None : _hosts[replica]?.Features ?? SessionFeatures.None;
+    bool IPrimaryEffects.IsOpen(int replica) => OpenTo(replica) is not null && _hosts[replica] is not null;
 
     void IPrimaryEffects.SetAlarm(long at)
     {

@@ -11,12 +11,6 @@ internal sealed partial class ReplicaHost
     // The memory that the process has rented for answers, and not yet sent.
     private readonly List<IoBuffer> _answers = [];
 
-    /// <summary>What its program offers. In some worlds the first node runs the first release.</summary>
-    public SessionFeatures Features =>
-        Place == 0 && _world.Options.Seed % 8 == 7 ? SessionFeatures.None : _world.Options.Features;
-
-    SessionFeatures IReplicaEffects.FeaturesOf(int session) => Features;
-
     bool IReplicaEffects.TryRent(int lengthBytes, out IoBuffer buffer)
     {
         bool isRented = _world.TryRentAnswer(lengthBytes, out buffer);

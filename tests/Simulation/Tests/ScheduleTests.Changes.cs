@@ -1,6 +1,5 @@
 using Ublk.Tests.Simulation.Cluster;
 using Ublk.Tests.Simulation.World;
-using Ublk.Wire.Messages;
 
 namespace Ublk.Tests.Simulation.Tests;
 
@@ -8,9 +7,6 @@ namespace Ublk.Tests.Simulation.Tests;
 public sealed partial class ScheduleTests
 {
     private const int BlockBytes = 4096;
-
-    // As release 0.4, whose resyncs compare whole regions.
-    private static SessionFeatures WithoutChanges => ProtocolVersion.Features & ~SessionFeatures.Changes;
 
     private static void ManyChangesMakeARegionWhole(ClusterHistory history)
     {

@@ -88,7 +88,7 @@ public sealed partial class ScheduleTests
         history.Pass(20);
         history.SlowDisk(2, 2000);
         history.SlowSync(2, 600);
-        history.SlowWay(0, 2, 200);
+        history.SlowWay(0, 2, 20);
         history.Reset(0, 2);
         history.Pass(800);
         history.SlowSync(2, 1);
@@ -105,11 +105,7 @@ public sealed partial class ScheduleTests
     {
         history.Serve(3);
         history.Kill(2);
-        foreach (int block in (int[])[0, 64, 128, 192, RegionBlocks - 1])
-        {
-            history.WriteDone(block);
-        }
-
+        WriteInRegions(history, regions: 1, blocks: RegionBlocks);
         history[2].Image.Latency = new LatencyModel(LatencyModel.Millisecond, 400 * LatencyModel.Millisecond);
         history.Restart(2);
         history.Until(() => history.Writer.CopiesPushed > 0);

@@ -163,18 +163,14 @@ public sealed partial class ScheduleTests
             read is > 0 and < RegionBytes / 16, $"little is read of regions that are hot: {read} bytes");
     }
 
-    // 2 misses four regions. While a request of the host is in flight they are compared and copied one at a
-    // time; once it is answered, all the rest at once.
+    // 2 misses four whole regions. While a request of the host is in flight they are compared and copied one
+    // at a time; once it is answered, all the rest at once.
     private static void ACopyYieldsToTheHost(ClusterHistory history)
     {
-        const int Regions = 4, BlocksPerRegion = 256;
+        const int Regions = 4;
         history.Serve(0);
         history.LeaveOut(2);
-        for (int region = 0; region < Regions; region++)
-        {
-            history.WriteDone(region * BlocksPerRegion);
-        }
-
+        WriteInRegions(history, Regions, blocks: RegionBlocks);
         history.SlowDisk(1, 1500);
         history.Write(One);
         history.SlowDisk(2, 4000);

@@ -97,10 +97,7 @@ public sealed partial class ScheduleTests : IDisposable
         new("section 7", ARepairDoesNotUndoAWrite),
         new("section 7", AScrubContinuesWithoutALostReplica),
         new("rule 19", ASourceHasWhatItsTargetIsNotSent),
-        new("rule 19", APieceWaitsForWhatIsAppliedAgain)
-        {
-            World = s_usual with { RewriteStreak = 0, Features = WithoutChanges },
-        },
+        new("rule 19", APieceWaitsForWhatIsAppliedAgain) { World = s_usual with { RewriteStreak = 0 } },
         new("rule 19", ACopyIsSyncedBeforeItCounts),
         new("rule 26", AHoleIsNotRead),
         new("rule 26", StaleDataUnderAHoleIsRemoved),
@@ -180,11 +177,11 @@ public sealed partial class ScheduleTests : IDisposable
         new("section 7", ALateReplicaWithNoSourceForcesANewEpoch),
         new("section 7", ACopyWaitsForThePiecesOfAFailedOne)
         {
-            World = s_spareHost with { RewriteStreak = 0, Features = WithoutChanges },
+            World = s_spareHost with { RewriteStreak = 0 },
         },
         new("section 7", ALostDiskIsReplaced),
         new("S12", AResyncCopiesWhatChanged),
-        new("section 7", ACopyYieldsToTheHost) { World = s_usual with { Features = WithoutChanges } },
+        new("section 7", ACopyYieldsToTheHost),
         new("section 7", RewrittenRegionsAreNotCompared) { World = s_large },
         new("section 7", AResyncComparesUndeliveredWrites),
         new("section 7", AResyncComparesWritesLostWithPower),

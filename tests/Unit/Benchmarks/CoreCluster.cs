@@ -120,7 +120,7 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
     void IPrimaryEffects.Close(int replica, CloseReason reason, string text) =>
         throw new InvalidOperationException($"closed: {reason}, {text}");
 
-    SessionFeatures IPrimaryEffects.FeaturesOf(int replica) => ProtocolVersion.Features;
+    bool IPrimaryEffects.IsOpen(int replica) => true;
 
     // No replica is late here.
     void IPrimaryEffects.Cork(ReplicaMask replicas) => throw new NotSupportedException();

@@ -121,7 +121,7 @@ internal static class GoldenSamples
         }),
     ];
 
-    // Only between nodes that both have the feature.
+    // The messages of SessionFeatures.
     private static Sample UncommittedSample() => Sample.Of(
         "ClaimEntries of what is uncommitted",
         new ClaimEntries

@@ -216,8 +216,7 @@ internal sealed class WriteRelay : IReplicaSender
         (int Place, long Rate)? other = null;
         foreach (int place in replicas.Counting & replicas.InStream)
         {
-            if (_links[place] is not PeerLink { FullBytesPerSecond: { } rate } link ||
-                (link.Features & SessionFeatures.Relay) == SessionFeatures.None)
+            if (_links[place] is not PeerLink { IsOpen: true, FullBytesPerSecond: { } rate })
             {
                 continue;
             }

@@ -21,6 +21,16 @@ public sealed class ClaimRulesTests
         Assert.False(ClaimRules.AreEnough(s_three, [ClaimMaker.Of(1, 10), null, null]));
     }
 
+    [Fact]
+    public void AClaimIsNotCompleteWithoutItsUncommittedRegions()
+    {
+        ReplicaClaim claim = ClaimMaker.Of(1, 10);
+        Assert.False(claim.TryAdd(new ClaimEntries { List = ClaimList.VersionDigests }));
+        Assert.False(claim.IsComplete);
+        Assert.True(claim.TryAdd(new ClaimEntries { List = ClaimList.Uncommitted }));
+        Assert.True(claim.IsComplete);
+    }
+
     // A write acknowledged on a and b; a loses power and is back; b is cut off: a and c must wait.
     [Fact]
     public void AVoidedClaimDoesNotCount()

@@ -38,7 +38,7 @@ internal sealed class SentMessages : IPrimaryEffects
 
     void IPrimaryEffects.Close(int replica, CloseReason reason, string text) => Assert.Fail(text);
 
-    SessionFeatures IPrimaryEffects.FeaturesOf(int replica) => ProtocolVersion.Features;
+    bool IPrimaryEffects.IsOpen(int replica) => true;
 
     void IPrimaryEffects.Cork(ReplicaMask replicas) => Assert.Fail("a batch");
 

@@ -16,7 +16,7 @@ namespace Ublk.Tests.Unit.Wire.Security;
 /// <summary>An authority and two nodes that have their certificates from it.</summary>
 internal sealed class TlsCluster : IDisposable
 {
-    /// <summary>A standard side offers no faster records, like a node of the first release.</summary>
+    /// <summary>A standard side offers no faster records, like a node with fast-records off.</summary>
     public TlsCluster(bool isNearStandard = false, bool isFarStandard = false)
     {
         Authority = new TestAuthority(TimeProvider.System);

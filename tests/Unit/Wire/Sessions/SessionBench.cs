@@ -67,7 +67,7 @@ internal sealed class SessionBench : IDisposable, IDuplexPipe
     /// <summary>The handshake of a compatible peer.</summary>
     public static Handshake Theirs(
         uint node = 2, byte oldest = ProtocolVersion.Oldest, byte newest = ProtocolVersion.Current) =>
-        new(oldest, newest, Cluster, new NodeId(node), 0);
+        new(oldest, newest, Cluster, new NodeId(node), Usual.Features);
 
     public static byte[] BytesOf<T>(in T message, ReadOnlySpan<byte> payload = default)
         where T : struct, IMessage<T>, allows ref struct

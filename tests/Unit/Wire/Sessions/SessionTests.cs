@@ -122,11 +122,30 @@ public sealed class SessionTests
     }
 
     [Fact]
-    public void FeaturesAreUsedThatBothOffer()
+    public void ALaterFeatureIsUsedIfBothOfferIt()
     {
-        using var bench = new SessionBench(SessionBench.Usual with { Features = 6 });
-        bench.Say(SessionBench.Theirs() with { Features = 3 });
-        Assert.Equal(2u, bench.Session.Features);
+        using var bench = new SessionBench(SessionBench.Usual with { Features = 0x67F });
+        bench.Say(SessionBench.Theirs() with { Features = 0x37F });
+        Assert.Equal((SessionStage.Open, 0x27Fu), (bench.Session.Stage, bench.Session.Features));
+    }
+
+    // Release 0.5 changes its behaviour for a peer that omits one of these bits.
+    [Fact]
+    public void TheSevenFeaturesAreOfferedAndRequired()
+    {
+        Assert.Equal(0x7Fu, SessionBench.Usual.Features & 0x7F);
+        for (int bit = 0; bit < 7; bit++)
+        {
+            using var bench = new SessionBench();
+            _ = bench.Hear();
+            bench.Say(SessionBench.Theirs() with { Features = ~(1u << bit) });
+            Assert.Equal(CloseReason.Version, bench.HearClose().Reason);
+            Assert.Equal(SessionEndCause.Refused, bench.Handler.End!.Cause);
+            Assert.Equal(
+                "node 2 runs a release before 0.5; upgrade it to 0.5 first, or stop all nodes and upgrade " +
+                "them together",
+                bench.Handler.End.Text);
+        }
     }
 
     [Fact]
