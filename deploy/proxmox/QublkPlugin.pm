@@ -241,7 +241,7 @@ my sub holders_of {
     return $volume->{attachment} ? ($volume->{attachment}->{node}) : ();
 }
 
-# Such an attachment has no frontend, and gives way to an attach. Older daemons do not tell.
+# Such an attachment has no frontend, and gives way to an attach.
 my sub is_attached_for_job {
     my ($volume) = @_;
     my $asked = ($volume->{attachment} // {})->{requested};

@@ -9,7 +9,7 @@ namespace Ublk.Cli;
 
 /// <summary>
 /// What the changing commands share, so that a script can repeat them (docs/integrate/automation.md). It is
-/// all done by the client, and so works with daemons of every release.
+/// all done by the client.
 /// </summary>
 internal static class Idempotency
 {

@@ -3,8 +3,7 @@ namespace Ublk.Common;
 /// <summary>
 /// Decides whose ublk device a number means. Volumes and local servers record their device by its number,
 /// which the kernel gives out again. So a file beside each record holds the disk's sequence number, which the
-/// kernel uses once in a boot. The device's own mark cannot name the owner, because releases up to 0.4 take
-/// over only devices with their mark.
+/// kernel uses once in a boot.
 /// </summary>
 /// <param name="root">The run directory of the program.</param>
 internal sealed class DeviceRecords(string root)
@@ -42,7 +41,8 @@ internal sealed class DeviceRecords(string root)
             return bound == sequence;
         }
 
-        // Releases up to 0.4 bind no record. Each server writes its own, so the newest one is the owner's.
+        // Its server has died before it bound the record, or was of a release before 0.5, whose records last
+        // until a reboot. Each server writes its own, so the newest one is the owner's.
         return RecordsOf(deviceId).All(other => other == record || (BoundSequenceOf(other) is { } its
             ? its != sequence : VersionOf(other) < VersionOf(record)));
     }
@@ -65,7 +65,7 @@ internal sealed class DeviceRecords(string root)
 
     private static string? SequenceOf(int deviceId) => SequenceOf($"ublkb{deviceId}");
 
-    // After a downgrade, the older release replaces the record and leaves its binding behind.
+    // A server that dies after it has replaced a record leaves the former binding behind.
     private static string? BoundSequenceOf(string record) =>
         WholeFile.Read(BindingOf(record))?.Split(' ') is [var version, var sequence] &&
         version == $"{VersionOf(record)}" ? sequence : null;

@@ -77,7 +77,7 @@ internal sealed class CommandException(ExitCode code, string problem, string? ad
     public static CommandException FromMessage(
         ExitCode code, string message, string? advice, string? reason = null)
     {
-        // Daemons up to 0.3, and errors of other types, give only a message with the advice in it.
+        // An error of another type gives only a message with the advice in it.
         advice ??= message.Split("; ", 2).ElementAtOrDefault(1);
         string ending = $"; {advice}";
         if (advice is null || !message.EndsWith(ending, StringComparison.Ordinal))

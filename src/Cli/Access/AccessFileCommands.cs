@@ -91,8 +91,8 @@ internal static class AccessFileCommands
         }
         else if (cluster.Unreached.Count > 0)
         {
-            output.Remark($"no address is known of {string.Join(", ", cluster.Unreached)}: no answer, or " +
-                "release 0.1; add it later, on the other host: qublk access refresh --cluster NAME");
+            output.Remark($"no address is known of {string.Join(", ", cluster.Unreached)}: no answer; " +
+                "add it later, on the other host: qublk access refresh --cluster NAME");
         }
     }
 

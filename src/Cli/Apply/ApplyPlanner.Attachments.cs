@@ -10,8 +10,7 @@ namespace Ublk.Cli.Apply;
 internal sealed partial class ApplyPlanner
 {
     // A job's attachment gives way to an attach.
-    private AttachmentView? UsersAttachment =>
-        _found?.Attachment is { } now && !now.IsOfJob(ChangeUnderWay is not null) ? now : null;
+    private AttachmentView? UsersAttachment => _found?.Attachment is { } now && !now.IsOfJob() ? now : null;
 
     private bool MustStay(bool mayMove) =>
         !mayMove && (_wanted.Settings.Failover ?? _found!.Failover) != FailoverPolicy.Manual;
@@ -91,7 +90,7 @@ internal sealed partial class ApplyPlanner
         string node = wanted.Node!;
         Refuse(Key.Attachment, _room.ProblemOf(node) ?? (_room.IsReachable(now.Node) ? null
             : $"its node {now.Node} does not answer; if that node is down, run " +
-            OperatorCommand.TakeOver(_wanted.Name, node, Frontends.RequestOf(_wanted.Name, now))));
+            OperatorCommand.TakeOver(_wanted.Name, node, Frontends.RequestOf(now))));
         if (HasOtherFrontends(now, Moved(wanted, node, now.Node)))
         {
             Add(StepKind.Reattach,

@@ -103,9 +103,7 @@ internal sealed partial class ApplyPlanner
             return;
         }
 
-        // No volume is deleted on the guess that its attachment is a job's.
-        AttachmentView? users = _found.Attachment is { Requested: null } unsure ? unsure : UsersAttachment;
-        if (users is { } attachment && !_wanted.IsDetached)
+        if (UsersAttachment is { } attachment && !_wanted.IsDetached)
         {
             Refuse(Key.State, $"it is attached to node {attachment.Node}; detach it first, or write " +
                 $"'{Key.Attachment}: {Key.Absent}' too");
@@ -225,7 +223,7 @@ internal sealed partial class ApplyPlanner
         {
             JobView[] jobs =
             [
-                .. _cluster.DescribedJobs().Where(job => job.Stage == JobStage.Running &&
+                .. _cluster.Jobs.Where(job => job.Stage == JobStage.Running &&
                     job.KnownKind() is not (JobKind.CatchUp or JobKind.Scrub or JobKind.ScheduledScrub)),
             ];
             bool IsOwn(JobView one) =>

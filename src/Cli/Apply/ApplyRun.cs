@@ -222,7 +222,7 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
         }
         catch (CommandException failure)
         {
-            AttachRequest former = Frontends.RequestOf(volume, before);
+            AttachRequest former = Frontends.RequestOf(before);
             bool isBack = former.HasFrontends() && await Idempotency.FindAsync(
                 () => session.Cluster.CallAsync(
                     VolumeApi.AttachVolume.For(volume), former, CancellationToken.None)) is not null;

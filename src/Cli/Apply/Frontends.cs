@@ -16,37 +16,12 @@ internal static class Frontends
     public static bool HasTls(this AttachmentView attachment) =>
         attachment.Nbd?.StartsWith("nbds", StringComparison.Ordinal) == true;
 
-    /// <summary>
-    /// Whether a job has attached a detached volume for itself. With an older daemon this is a guess.
-    /// </summary>
-    public static bool IsOfJob(this AttachmentView now, bool isChanging) => now.Requested is { } requested
-        ? !requested.HasFrontends()
-        : !now.HasFrontends() && now.Stage is not null && (AdminTables.IsServed(now) || isChanging);
+    /// <summary>Whether a job has attached a detached volume for itself.</summary>
+    public static bool IsOfJob(this AttachmentView now) => now.Requested?.HasFrontends() == false;
 
-    /// <summary>
-    /// The request that attaches a volume as it is now. With an older daemon, it has no frontends if they do
-    /// not run or use TLS.
-    /// </summary>
-    public static AttachRequest RequestOf(string volume, AttachmentView now)
-    {
-        if (now.Requested is { } requested)
-        {
-            return requested with { Node = now.Node };
-        }
-
-        if (now.HasTls())
-        {
-            return new AttachRequest { Node = now.Node };
-        }
-
-        string? nbd = null;
-        if (now.Nbd is not null)
-        {
-            nbd = IsUsual(volume, AddressOf(now.Nbd)) ? "" : AddressOf(now.Nbd);
-        }
-
-        return new AttachRequest { Node = now.Node, Ublk = now.Device is not null, Nbd = nbd };
-    }
+    /// <summary>The request that attaches a volume as it is now.</summary>
+    public static AttachRequest RequestOf(AttachmentView now) =>
+        (now.Requested ?? new AttachRequest()) with { Node = now.Node };
 
     /// <summary>Whether a volume has the frontends of a request.</summary>
     /// <param name="nodeAddress">HOST:PORT of the node that it is attached to.</param>

@@ -92,9 +92,9 @@ internal static class VolumeExport
                 labels.Select(label => KeyValuePair.Create(label.Key, (JsonNode?)label.Value)));
         }
 
-        if (volume is { Attachment: { } now, Service: null } && !now.IsOfJob(isChanging: false))
+        if (volume is { Attachment: { } now, Service: null } && !now.IsOfJob())
         {
-            AttachRequest request = Frontends.RequestOf(volume.Name, now);
+            AttachRequest request = Frontends.RequestOf(now);
             var attachment = new JsonObject { [Key.Node] = request.Node };
             if (request.VhostUser is { } socket)
             {

@@ -97,13 +97,12 @@ internal sealed class BackupRunCommand(CompletionNames names)
     private static async Task RecordAsync(RepositorySession session, AdminClient cluster, RunReport report)
     {
         string volume = BackupNames.VolumeOf(report.Backup);
-        var outcome =
-            new BackupOutcome { Repository = report.Repository, Backup = report.Backup, At = report.TakenAt };
-
-        // An older daemon refuses a member that it does not know.
-        BackupOutcome sized = outcome with { DataBytes = report.DataBytes };
-        if (await session.RecordAsync(cluster, volume, sized) is not null &&
-            await session.RecordAsync(cluster, volume, outcome) is { } why)
+        var outcome = new BackupOutcome
+        {
+            Repository = report.Repository, Backup = report.Backup, At = report.TakenAt,
+            DataBytes = report.DataBytes,
+        };
+        if (await session.RecordAsync(cluster, volume, outcome) is { } why)
         {
             session.Remark($"the backup is good, but 'qublk status' will not show it: {why}");
         }

@@ -105,13 +105,9 @@ internal static class BackupTables
         VolumeView volume)
     {
         NamedSchedule[] schedules = [.. ScheduleNotice.SchedulesOf(volume)];
-        foreach (NamedSchedule schedule in schedules)
+        foreach (ScheduledBackupsView own in volume.ScheduledBackups ?? [])
         {
-            // An older daemon tells only the volume's last results.
-            ScheduledBackupsView own =
-                volume.ScheduledBackups?.FirstOrDefault(one => one.Schedule == schedule.Name) ??
-                LastIn(volume, schedule.Backups!.Repository) with { Schedule = schedule.Name };
-            yield return (own, schedule.Backups);
+            yield return (own, Array.Find(schedules, one => one.Name == own.Schedule)?.Backups);
         }
 
         BackupOutcome?[] results = [volume.LastBackup, volume.LastBackupFailure, volume.LastTrialRestore];

@@ -111,7 +111,7 @@ internal sealed class JoinCommands
         if (request.Replaces is not null)
         {
             ClusterView cluster = await session.Cluster.CallAsync(ClusterApi.Status, session.Ended);
-            if (cluster.DescribedJobs().LastOrDefault(
+            if (cluster.Jobs.LastOrDefault(
                 job => job.KnownKind() == JobKind.NodeReplacement && job.Node == node.Name) is { } job)
             {
                 await ScheduleNotice.TellAsync(session, node.Name);

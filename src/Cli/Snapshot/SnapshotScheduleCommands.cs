@@ -82,7 +82,7 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
                 Task.FromResult(new NamedSchedule { Snapshots = Read([.. counts.Select(session.Value)]) }),
             (session, volume, wanted) => ChangeAsync(session, volume, wanted.Snapshots));
 
-        // An older daemon refuses a member that it does not know.
+        // The daemon shows none as null, and the two are compared.
         static SnapshotScheduleSettings Read(int[] given) => SnapshotRules.Checked(
             new SnapshotScheduleSettings(given[0], given[1], given[2])
             {

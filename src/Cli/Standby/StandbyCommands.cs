@@ -32,12 +32,6 @@ internal sealed class StandbyCommands(CompletionNames names)
         {
             VolumeView volume =
                 await session.Cluster.CallAsync(VolumeApi.Volume.For(volumes[0]), session.Ended);
-            if (volume.Standby is not null)
-            {
-                // The daemon is too old to have the route.
-                throw;
-            }
-
             throw new CommandException(ExitCode.NotFound,
                 $"nothing was called off: volume {volume.Name} is not a standby",
                 volume.IsDemoted == true ? "it is the source, so run this command in its standby's cluster"
@@ -173,8 +167,7 @@ internal sealed class StandbyCommands(CompletionNames names)
             StandbyView now = await RequiredAsync(session, name);
             bool isCurrent = now.Problem != begun.Problem ||
                 session.Context.Time.GetElapsedTime(start).TotalSeconds > RetrySeconds;
-            if (!HasArrived(now) && isCurrent &&
-                (now.Reason ?? ReleasedTexts.ReasonOfRound(now.Problem)) == Reasons.NoSpace)
+            if (!HasArrived(now) && isCurrent && now.Reason == Reasons.NoSpace)
             {
                 throw new CommandException(ExitCode.Failure,
                     $"standby {name} exists, but its last round has failed: {now.Problem}. It goes on by " +

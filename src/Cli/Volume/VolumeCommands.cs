@@ -320,7 +320,7 @@ internal sealed class VolumeCommands(CompletionNames names)
             view => $"{AdminTables.Summary(view)}; it has {SettingsOf(view.InForce())}{LatchOf(view)}" +
                 PendingOf(view, settings));
 
-    // A node that is older, or does not answer, does not tell what its writer began with.
+    // A node that does not answer does not tell what its writer began with.
     private static string PendingOf(VolumeView volume, VolumeSettings given)
     {
         string[] unconfirmed = [.. VolumeSetting.All

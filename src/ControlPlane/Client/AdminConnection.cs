@@ -5,7 +5,6 @@ using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
-using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Client;
 
@@ -257,7 +256,12 @@ internal sealed class AdminConnection : IDisposable
     // This client sends only the routes and members of its own release.
     private static bool IsUnknownThere(Problem problem) => problem.ExitCode == (int)ExitCode.Usage &&
         ((HttpStatusCode)problem.Status is HttpStatusCode.NotFound or HttpStatusCode.MethodNotAllowed ||
-        ReleasedTexts.IsRefusalOfBody(problem.Detail));
+        IsRefusalOfBody(problem.Detail));
+
+    // The words of RequestReader, which must not change: these refusals have no reason of their own.
+    private static bool IsRefusalOfBody(string detail) =>
+        detail.StartsWith("there is no member '", StringComparison.Ordinal) ||
+        detail.EndsWith(" takes no body; send none", StringComparison.Ordinal);
 
     private CommandException Broken(string why) =>
         new(ExitCode.Failure, $"the daemon at {_link.Place} disconnected ({why})", "see 'qublk status'");

@@ -192,7 +192,7 @@ internal sealed class DrainPlan(
     }
 
     private IEnumerable<JobView> DrainsOf(Member member) =>
-        cluster.DescribedJobs().Where(job => job.KnownKind() == JobKind.NodeDrain && job.Node == member.Name);
+        cluster.Jobs.Where(job => job.KnownKind() == JobKind.NodeDrain && job.Node == member.Name);
 
     private bool IsDraining(Member member) => DrainsOf(member).Any(job => job.Stage == JobStage.Running);
 
@@ -271,7 +271,7 @@ internal sealed class DrainPlan(
     private MemberStep MoveReplica(VolumeView volume, Member member)
     {
         uint replica = volume.Replicas.First(one => one.Node == member.Name).Id;
-        IEnumerable<JobView> jobs = cluster.DescribedJobs().Where(job =>
+        IEnumerable<JobView> jobs = cluster.Jobs.Where(job =>
             job.KnownKind() == JobKind.ReplicaReplacement && job.Replica == replica &&
             job.Volumes?.Contains(volume.Name, StringComparer.Ordinal) == true);
         string what = $"replacement of replica {replica} of volume {volume.Name}";

@@ -20,7 +20,7 @@ internal sealed record NodeSelection(Dictionary<string, string> NodeSelector, To
 
     private const string Annotation = $"{DriverNames.Driver}/placement";
 
-    /// <summary>Null if there is no such DaemonSet, or an older chart has made it.</summary>
+    /// <summary>Null if there is no such DaemonSet, or it lacks the annotation.</summary>
     public static async Task<NodeSelection?> ReadAsync(KubeClient api, string set, CancellationToken ended) =>
         (await api.GetAsync(KubeKind.DaemonSets, KubeObject.KeyOf(api.Namespace, set), ended))
             ?.Annotation(Annotation) is { } json

@@ -46,7 +46,7 @@ public sealed class AdviceTests
         Assert.Equal(PartsOf(_error), PartsOf(FromPeer(json)));
     }
 
-    // Older releases send no advice, and they read the advice of this one as an unknown member.
+    // An error of another type is sent without advice.
     [Theory]
     [InlineData("", "it is in use")]
     [InlineData(""","unknown":"then try again" """, "it is in use")]

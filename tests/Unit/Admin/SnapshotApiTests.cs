@@ -163,10 +163,10 @@ public sealed class SnapshotApiTests
         await Assert.ThrowsAsync<ClusterException>(() => daemon.Client.ReadBytesAsync("r1", 0, 512));
     }
 
-    // The words are those of release 20cedc1.
+    // The words are those of release 0.5.
     [Theory]
     [InlineData(404, 2, "there is no GET /v1/snapshots", true)]
-    [InlineData(400, 2, "there is no member 'filling'; there are name", true)]
+    [InlineData(400, 2, "there is no member 'filling'; expected name", true)]
     [InlineData(400, 2, "POST /v1/nodes/a/drain takes no body; send none", true)]
     [InlineData(404, 5, "there is no volume web", false)]
     public async Task AnOlderDaemonIsCalledOne(int status, int code, string detail, bool isOlder)

@@ -115,7 +115,7 @@ public sealed class SnapshotCommandTests
     {
         await using AdminHost host = await AdminHost.StartAsync();
         var good = new BackupOutcome { Repository = "/b", Backup = "web/1", At = Samples.Later };
-        VolumeView web = host.Operations.Answer = Samples.Volume() with
+        VolumeView web = Samples.Volume() with
         {
             SnapshotSchedule = new(24, 0, 4), LastBackup = good,
             LastTrialRestore = good with { IsTrial = true, Problem = "fsck" },
@@ -123,6 +123,11 @@ public sealed class SnapshotCommandTests
             LastBackupFailure =
                 new() { Repository = "/b", At = Samples.Later.AddDays(1), Problem = "no room" },
         };
+        var results = new ScheduledBackupsView("/b", IsOverdue: false)
+        {
+            LastBackup = good, LastFailure = web.LastBackupFailure, LastTrialRestore = web.LastTrialRestore,
+        };
+        web = host.Operations.Answer = web with { ScheduledBackups = [results] };
         host.Operations.Cluster =
             Samples.Cluster() with { Volumes = [web, Samples.Volume() with { Name = "db" }] };
         Assert.Contains("""

@@ -19,7 +19,7 @@ public sealed class ApplyPlannerTests
     {
         Failover = FailoverPolicy.Manual,
         Replicas = [Replica(1, "a"), Replica(2, "b"), Replica(3, "c")],
-        Attachment = Samples.Volume().Attachment! with { Nbd = null },
+        Attachment = Samples.Volume().Attachment! with { Nbd = null, Requested = new() { Ublk = true } },
     };
 
     private static readonly ClusterView s_cluster = Samples.Cluster() with
@@ -134,7 +134,7 @@ public sealed class ApplyPlannerTests
         Assert.Equal("", Steps("name: web, nodes: [a, b], quorum: 2, degrade: auto", cluster));
         Assert.Equal("change degrade from auto to never", Steps("name: web, degrade: never", cluster));
 
-        // An older daemon does not name the setting.
+        // A view leaves the default out.
         Assert.Equal("", Steps("name: web, degrade: never", s_cluster));
     }
 
@@ -169,6 +169,19 @@ public sealed class ApplyPlannerTests
         ClusterView cluster = With(s_web with { Attachment = s_web.Attachment! with { Nbd = uri } });
         Assert.Equal(
             isSame, Plan($"name: web, attachment: {{node: a, ublk: true, nbd: {nbd}}}", cluster).IsEmpty);
+    }
+
+    [Theory]
+    [InlineData("nbd+unix:///web?socket=/run/qublk/volumes/web.nbd", "")]
+    [InlineData("nbd+unix:///web?socket=/a%20b", "/a b")]
+    [InlineData("nbd://a.example:7/web", "0.0.0.0:7")]
+    [InlineData("nbd://[::1]:7/web", "[::1]:0")]
+    public void AnExportedFileChangesNothing(string uri, string nbd)
+    {
+        ClusterView cluster = With(s_web with
+        {
+            Attachment = s_web.Attachment! with { Nbd = uri, Requested = new() { Ublk = true, Nbd = nbd } },
+        });
         foreach (bool isJson in (bool[])[false, true])
         {
             VolumeFile exported = VolumeFile.Parse("f", VolumeExport.Of(cluster.Volumes, isJson));
@@ -193,7 +206,13 @@ public sealed class ApplyPlannerTests
     {
         ClusterView cluster = s_cluster with
         {
-            Jobs = [Samples.Job(stage: JobStage.Running) with { Title = "new replica of volume web" }],
+            Jobs =
+            [
+                Samples.Job(stage: JobStage.Running) with
+                {
+                    Title = "new replica of volume web", Kind = "replica-change", Volumes = ["web"],
+                },
+            ],
         };
         Assert.StartsWith(
             "wait for job 4 (new replica of volume web)", Steps("name: web, replicas: 4", cluster));
@@ -209,7 +228,6 @@ public sealed class ApplyPlannerTests
     {
         var tls = new AttachRequest { Nbd = "0.0.0.0:7", TlsCert = "/c", TlsKey = "/k", TlsCa = "/a" };
         Assert.Contains("detach it first", Problems("name: web, state: absent", Idle(tls)));
-        Assert.Contains("detach it first", Problems("name: web, state: absent", Idle(requested: null)));
         Assert.Equal("detach it from a", Steps("name: web, attachment: absent", Idle(tls)));
         VolumeFile exported = VolumeFile.Parse("f", VolumeExport.Of(Idle(tls).Volumes, isJson: false));
         Assert.Equal(tls with { Node = "a" }, Assert.Single(exported.Volumes).Attachment);
@@ -298,7 +316,7 @@ public sealed class ApplyPlannerTests
             node => node.Name == name ? node with { Disks = [change(node.AllDisks()[0])] } : node)],
     };
 
-    private static ClusterView Idle(AttachRequest? requested) =>
+    private static ClusterView Idle(AttachRequest requested) =>
         With(s_web with { Attachment = s_web.Attachment! with { Device = null, Requested = requested } });
 
     private static ClusterView WithoutA() => With(s_web with

@@ -108,6 +108,7 @@ public sealed class DrainPlanTests
         _jobs.Add(new()
         {
             Id = 1, Title = "drain of node a", Stage = JobStage.Failed, Step = "no space", ExitCode = 1,
+            Kind = "node-drain", Node = "a",
             Version = 1, BeganAt = DateTimeOffset.UnixEpoch,
         });
         Assert.EndsWith("will be repeated: no space", Plan('a'));

@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Local;
 
-/// <summary>The records of older releases. The scenario own-devices tests those of real disks.</summary>
+/// <summary>Records without a binding. The scenario own-devices tests those of real disks.</summary>
 public sealed class DeviceRecordsTests : IDisposable
 {
     // No kernel gives this number out, so it has no disk.
@@ -27,7 +27,7 @@ public sealed class DeviceRecordsTests : IDisposable
     }
 
     [Fact]
-    public void ABindingEndsWhenAnOlderReleaseReplacesItsRecord()
+    public void ABindingEndsWhenItsRecordIsReplaced()
     {
         string record = Records.OfVolume("db");
         Write(record, second: 1);

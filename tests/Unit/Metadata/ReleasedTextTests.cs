@@ -28,10 +28,10 @@ public sealed class ReleasedTextTests
     [InlineData("automatic rebuild of replica 3 of volume db", "rebuild;db;;3")]
     [InlineData("automatic scrub of volume db", "scheduled-scrub;db;;")]
     [InlineData("automatic addition of a replica of volume db", "policy;db;;")]
-    public void AJobOfAnOlderDaemonIsDescribedByItsTitle(string title, string expected)
+    public void AStoredJobIsDescribedByItsTitle(string title, string expected)
     {
-        JobView job = (Samples.Job() with { Title = title }).Described();
-        Assert.Equal(expected, $"{job.Kind};{string.Join(',', job.Volumes!)};{job.Node};{job.Replica}");
+        (string? node, string? volume, uint? replica) = ReleasedTexts.SubjectsOfJob(title);
+        Assert.Equal(expected, $"{ValueWords.Of(ReleasedTexts.KindOfJob(title))};{volume};{node};{replica}");
     }
 
     [Fact]

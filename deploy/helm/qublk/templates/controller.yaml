@@ -28,7 +28,7 @@ own:
 {{- end }}
 {{ include "qublk.account" (merge (dict "root" . "name" "controller") (include "qublk.controllerRights" . | fromYaml)) }}
 ---
-# A controller creates it if it is missing. Those of release 0.3 do not, and run until an upgrade has replaced them.
+# A controller creates it if it is missing. It is here so that it is deleted with the release.
 apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata: {name: {{ .Release.Name }}-controller}
