@@ -65,6 +65,13 @@ internal static class AttachmentRules
         }
     }
 
+    /// <summary>Whether a detach is meant for another kind of attachment than it finds.</summary>
+    /// <param name="isAs">Whether that attachment has the frontends of a request.</param>
+    public static bool Spares(
+        PeerDetachRequest request, bool isForService, Predicate<PeerAttachRequest> isAs) =>
+        (request.IsOnlyForService && !isForService) ||
+        (request.IsOnlyTemporary && !isAs(new PeerAttachRequest { Volume = request.Volume }));
+
     /// <summary>Whether a request to one node of a sharing only ends that sharing.</summary>
     public static bool KeepsClients(PeerAttachRequest request) => request is { TakesOver: true, Nvme: null };
 

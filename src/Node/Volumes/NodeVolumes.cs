@@ -178,8 +178,8 @@ internal sealed partial class NodeVolumes(VolumeServices host)
     /// <param name="request">The volume, and whether to use force.</param>
     public Task DetachAsync(PeerDetachRequest request) => _changes.RunAsync(request.Volume, async () =>
     {
-        if (Find(request.Volume) is { } there && (!request.IsOnlyForService || there.IsForService) &&
-            (!request.IsOnlyTemporary || there.IsAs(new PeerAttachRequest { Volume = request.Volume })))
+        if (Find(request.Volume) is { } there &&
+            !AttachmentRules.Spares(request, there.IsForService, there.IsAs))
         {
             AttachmentRules.RequireNoService(host.Metadata.State.Volume(request.Volume));
             await CheckSharingAsync(request);

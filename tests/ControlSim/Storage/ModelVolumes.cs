@@ -196,8 +196,8 @@ internal sealed class ModelVolumes(Daemon daemon)
 
     private async Task<Nothing> DetachAsync(PeerDetachRequest request)
     {
-        if (Find(request.Volume) is { } there && (!request.IsOnlyForService || there.IsForService) &&
-            (!request.IsOnlyTemporary || !there.HasFrontend))
+        if (Find(request.Volume) is { } there &&
+            !AttachmentRules.Spares(request, there.IsForService, there.IsAs))
         {
             AttachmentRules.RequireNoService(daemon.Log.State.Volume(request.Volume));
             string? problem = request switch
