@@ -63,6 +63,9 @@ public sealed class SimulatorTests
     [Fact]
     public Task ModelNodesKeepTheContract() => RunAsync("--contract");
 
+    [Fact]
+    public Task AServicesCreationHarmsNoOtherUser() => RunAsync("--service-scenarios");
+
     private static bool Fits(string name, string pattern) =>
         Regex.IsMatch(name, pattern, RegexOptions.None, Regex.InfiniteMatchTimeout);
 

@@ -60,7 +60,7 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
             [.. service.Volumes.Select(one => VolumeIn(observed.State, one.Volume).Filled())];
         NodeRecord host = await ChooseAsync(HostsFor(observed, volumes, wanted), probesAddress: true);
         bool hasDevices = observed.ReportOf(host.Id)?.HasDevices != false;
-        List<string> attached = [];
+        List<VolumeRecord> attached = [];
         try
         {
             // A volume that has been attached once is not known to be blank, so blank ones come last.
@@ -78,13 +78,13 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
                     // Somebody else may have attached it since the read above, and written to it.
                     if ((await cluster.AttachAsync(host, request, CancellationToken.None)).IsNew)
                     {
-                        attached.Add(volume.Name);
+                        attached.Add(volume);
                     }
                 }
 
                 if (part.Mount is not null)
                 {
-                    await PrepareFilesystemAsync(host, volume, part, isOwn: attached.Contains(volume.Name));
+                    await PrepareFilesystemAsync(host, volume, part, isOwn: attached.Contains(volume));
                 }
             }
 
@@ -178,18 +178,37 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
     }
 
     // A simultaneous command may have attached the volume too, and started its service.
-    private async Task DetachAsync(string volume, NodeRecord host)
+    private async Task DetachAsync(VolumeRecord before, NodeRecord host)
     {
         ClusterState state = await cluster.Metadata.ReadAsync();
-        if (state.Volume(volume)?.Attachment is { Service: null })
+        if (state.Volume(before.Name)?.Attachment is { Service: null })
         {
-            var request = new PeerDetachRequest(volume, IsForced: false) { IsOnlyForService = true };
+            var request = new PeerDetachRequest(before.Name, IsForced: false) { IsOnlyForService = true };
 
             // udev has a new device open for a moment.
             await new Retry(TimeSpan.FromMilliseconds(200), cluster.Time) { Limit = TimeSpan.FromSeconds(3) }
                 .CallAsync(
                     () => cluster.AskAsync(host.Id, NodeRpcs.Detach, request, CancellationToken.None),
                     busy => ExitCodes.Of(busy) == ExitCode.Busy, CancellationToken.None);
+            await ClearIfLostAsync(before, host);
+        }
+    }
+
+    // A host that has lost this command's attachment leaves its record behind. So does one that spares it.
+    private async Task ClearIfLostAsync(VolumeRecord before, NodeRecord host)
+    {
+        ClusterState state = await cluster.Metadata.ReadAsync();
+        if (state.VolumeWithId(before.Id) is not { Attachment: { Service: null } own, Sharing: null } now ||
+            own.Node != host.Id || now.Epoch != before.Epoch + ClusterRules.EpochsAtOnce)
+        {
+            return;
+        }
+
+        ObservedCluster observed = await cluster.ObserveAsync(
+            state, cluster.Metadata.Leader, node => node.Id == host.Id, QueryTimeout.Short, default);
+        if (observed.ReportOf(host.Id) is not null && observed.AttachmentOf(now) is null)
+        {
+            _ = await cluster.ExecuteAsync(new DetachVolume(now.Name, own.Epoch).For(now.Id), default);
         }
     }
 }

@@ -68,7 +68,12 @@ internal sealed class Program(string[] args)
 
         if (Text("--mistakes") is not { } mistakes)
         {
-            return args is ["--contract"] ? await CheckContractAsync() : await RunBatchAsync();
+            return args switch
+            {
+                ["--contract"] => await CheckContractAsync(),
+                ["--service-scenarios"] => await ServiceScenarios.RunAllAsync(),
+                _ => await RunBatchAsync(),
+            };
         }
 
         bool areAllFound = true;

@@ -26,6 +26,9 @@ internal sealed class ModelServices(Host host) : IServiceManager
 
     public bool IsShuttingDown { get; set; }
 
+    /// <summary>What happens while blkid reads a volume. It returns blkid's problem, or null.</summary>
+    public Func<Task<string?>>? WhileProbing { get; set; }
+
     public IEnumerable<string> Installed => _installed;
 
     private World World => host.Cluster.World;
@@ -55,15 +58,20 @@ internal sealed class ModelServices(Host host) : IServiceManager
     public Task<string?> UnfitnessAsync(PeerServiceRequest request) =>
         Task.FromResult(LacksUnit || !host.HasDevices ? "lacks the unit or the driver" : null);
 
-    public Task<string?> PrepareAsync(ServiceVolume part, bool isBlank)
+    public async Task<string?> PrepareAsync(ServiceVolume part, bool isBlank)
     {
+        if (WhileProbing is not null && await WhileProbing() is { } problem)
+        {
+            return problem;
+        }
+
         ServiceCheck check = World.Check<ServiceCheck>();
         if (isBlank)
         {
             check.OnFormatted(host, part.Volume);
         }
 
-        return Task.FromResult(check.Unformatted.Contains(part.Volume) ? NoFilesystem : null);
+        return check.Unformatted.Contains(part.Volume) ? NoFilesystem : null;
     }
 
     public Task<string?> InstallAsync(string service, ServiceDefinition? definition)
