@@ -18,6 +18,8 @@ internal static class Reasons
     public const string OtherHolder = "other-holder";
     public const string Protected = "protected";
     public const string LabelsDiffer = "labels-differ";
+    public const string Demoted = "demoted";
+    public const string Unrecorded = "unrecorded";
     public const string OldProgram = "old-program";
 
     /// <summary>The reason of a failure; null if its exit code says all that is known.</summary>

@@ -15,7 +15,8 @@ public sealed partial class StoredReleaseTests
     {
         JsonElement today = await delta.StatusAsync();
         AssertKnown($"{kept}/delta.json", today);
-        JsonNode service = JsonNode.Parse(File.ReadAllText($"{kept}/delta.json"))!["services"]![0]!;
+        string stored = await File.ReadAllTextAsync($"{kept}/delta.json");
+        JsonNode service = JsonNode.Parse(stored)!["services"]![0]!;
         service.AsObject().Remove("spares");
         AssertKept(service, JsonNode.Parse($"{today.GetProperty("services")[0]}"));
 

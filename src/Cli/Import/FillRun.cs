@@ -164,8 +164,9 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
                 RequestFor(wanted, snapshot.SizeBytes, original.BlockBytes) with { From = title },
                 session.Ended);
         }
-        catch (CommandException unrecorded) when (unrecorded.Reason == Reasons.OldProgram)
+        catch (CommandException refusal) when (refusal.Reason is Reasons.Unrecorded or Reasons.OldProgram)
         {
+            // Release 0.5 gives the second reason for it.
             return null;
         }
     }

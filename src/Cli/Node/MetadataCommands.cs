@@ -185,7 +185,7 @@ internal static class MetadataCommands
     private static void TellOfSecrets(Output output, ClusterState state)
     {
         output.Say("A copy has no secrets, so the cluster gets a new certificate authority, and loses its " +
-            "join tokens. All nodes need release 0.5 or later to accept that authority.");
+            "join tokens.");
         if (state.Accesses.Count > 0)
         {
             output.Say("Remote clients will refuse the nodes. Revoke these accesses, and create them " +
@@ -270,8 +270,7 @@ internal static class MetadataCommands
 
         if (report is { LastIndex: not null, Paused: { } paused })
         {
-            Row("would pause", $"{Phrase.And(paused)}; then all nodes need release " +
-                $"{CommandLevels.ReleaseOf(ClusterRules.PauseLevel)} or later");
+            Row("would pause", Phrase.And(paused));
         }
     }
 
@@ -334,13 +333,6 @@ internal static class MetadataCommands
         foreach (string volume in before.Paused ?? [])
         {
             output.Say($"Volume {volume} is {PauseRules.StateOf(volume)}.");
-        }
-
-        if (before.Paused is [_, ..])
-        {
-            output.Say(
-                $"Install release {CommandLevels.ReleaseOf(ClusterRules.PauseLevel)} or later on all nodes " +
-                "before you start this one: an older daemon exits when it learns of a paused volume.");
         }
 
         output.Say(

@@ -47,7 +47,7 @@ internal static class UpgradeCommands
         string? said = null;
         while (true)
         {
-            UpgradeView plan = await AskAsync(session);
+            UpgradeView plan = await session.Cluster.CallAsync(NodeApi.PlanUpgrade, session.Ended);
             RestartView next = plan.Restarts.FirstOrDefault(one => one.Node == (node ?? plan.Next)) ??
                 throw new CommandException(
                     ExitCode.NotFound, $"there is no node {node}", "see 'qublk node list'");
@@ -69,21 +69,6 @@ internal static class UpgradeCommands
         }
     }
 
-    private static async Task<UpgradeView> AskAsync(AdminSession session)
-    {
-        try
-        {
-            return await session.Cluster.CallAsync(NodeApi.PlanUpgrade, session.Ended);
-        }
-        catch (CommandException noRoute) when (noRoute.Code == ExitCode.Usage)
-        {
-            throw new CommandException(ExitCode.Unsupported,
-                "this daemon is too old to plan an upgrade, which needs release 0.2 or later",
-                "ask a node that is upgraded. If there is none, check that 'qublk status' shows all nodes " +
-                "and only healthy or detached volumes, then upgrade a node that is not the leader");
-        }
-    }
-
     private static void Show(UpgradeView plan, RestartView next, Output output)
     {
         output.Table(["STEP", "NODE", "ROLE", "VERSION", "LEVEL", "SAFE NOW"], plan.Restarts.Select(
@@ -94,15 +79,13 @@ internal static class UpgradeCommands
                 one.IsSafe ? "yes" : $"no: {string.Join(", ", CodesOf(one))}",
             }));
         output.Say("");
-        output.Table(["ABILITY", "LEVEL", "BRINGS", "STATE"], plan.Abilities.Select(one => new[]
+        output.Say($"the cluster has level {plan.Level}, so no node can run a program of a lower level");
+        foreach (AbilityView waiting in plan.Abilities.Where(one => one.HeldBackBy.Count > 0))
         {
-            one.Name, $"{one.Level}", one.Description,
-            one.IsAvailable ? "available" : $"held back by {string.Join(", ", one.HeldBackBy)}",
-        }));
-        output.Say("");
-        output.Say(plan.Level == 0 ? "the cluster has used no level above 0, so a downgrade is possible"
-            : $"the cluster has used level {plan.Level}, so no node can run a program of a lower level (a " +
-                $"release before {CommandLevels.ReleaseOf(plan.Level)})");
+            output.Say($"level {waiting.Level} waits for {Phrase.And(waiting.HeldBackBy)}; it brings " +
+                waiting.Description);
+        }
+
         output.Say($"a restart of node {next.Node} is {(next.IsSafe ? "safe" : "not safe")} now");
         foreach (string line in next.Obstacles.Select(one => $"{one.Text}; see '{one.Command}'")
             .Concat(next.Effects))

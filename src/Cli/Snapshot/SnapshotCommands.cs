@@ -42,11 +42,7 @@ internal sealed class SnapshotCommands(CompletionNames names)
             Description = "Have the volume hook freeze the filesystem while the snapshot is taken " +
                 "(default: the snapshot is crash-consistent)",
         };
-        var local = new Option<bool>("--local")
-        {
-            Description = "If nodes of an older release allow only one copy, let the node where the volume " +
-                "is attached keep it",
-        };
+        var local = new Option<bool>("--local") { Description = "Has no effect; scripts may still give it" };
         Option<string?> node = names.NodeOption(
             "A node whose replica takes the snapshot (default: the cluster chooses)");
         var copies = new Option<int?>("--copies")

@@ -186,7 +186,6 @@ internal sealed record ResizeRequest(long SizeBytes);
 internal sealed record ReplicaRequest(string? Node = null, int WriteQuorum = 0)
 {
     /// <summary>Whether the snapshots on the replica that leaves may be lost.</summary>
-    /// <remarks>Not sent if false: older daemons refuse a member that they do not know.</remarks>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool DropSnapshots { get; init; }
 

@@ -103,10 +103,7 @@ internal sealed record AttachmentView
     /// <summary>Why it is not served; null when it is.</summary>
     public string? Problem { get; init; }
 
-    /// <summary>
-    /// The frontends that were asked for, whether they run or not; none for a job's attachment. Older daemons
-    /// omit it.
-    /// </summary>
+    /// <summary>The frontends that were asked for, whether they run or not; none for a job's.</summary>
     public AttachRequest? Requested { get; init; }
 
     /// <summary>When its writer acknowledges a write now; absent if its node does not tell.</summary>
@@ -148,7 +145,7 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>How the volume moves if its attached node fails.</summary>
     public required FailoverPolicy Failover { get; init; }
 
-    /// <summary>Whether it may go on without absent replicas. Older daemons omit it, and never do.</summary>
+    /// <summary>Whether it may go on without absent replicas.</summary>
     public DegradePolicy? Degrade { get; init; }
 
     /// <summary>True if it excludes no replica until all have been in sync together; else absent.</summary>
@@ -228,7 +225,7 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>Its snapshot schedule; null for none.</summary>
     public SnapshotScheduleSettings? SnapshotSchedule { get; init; }
 
-    /// <summary>What its snapshot schedules achieve; null if none runs, or older nodes hide that.</summary>
+    /// <summary>What its snapshot schedules achieve; null if none runs.</summary>
     public ScheduledSnapshotsView? ScheduledSnapshots { get; init; }
 
     /// <summary>Its backup schedule; null for none.</summary>
@@ -295,7 +292,7 @@ internal sealed record JobView
     /// <summary>
     /// What it does: replica-change, replica-replacement, scrub, rollback, clone, node-drain, disk-drain,
     /// maintenance, node-replacement or balance. The cluster itself begins catch-up, unfinished-change,
-    /// rebuild, scheduled-scrub and policy. Releases up to 0.4 omit the kind, volumes, node and replica.
+    /// rebuild, scheduled-scrub and policy.
     /// </summary>
     public string? Kind { get; init; }
 
@@ -372,8 +369,8 @@ internal sealed record Problem
 
     /// <summary>
     /// The kind of problem, for programs: no-space, too-few-nodes, exists, attached, other-holder, protected,
-    /// labels-differ or old-program; else by the status invalid, unauthenticated, forbidden, not-found,
-    /// conflict, bad-data, unsupported, unavailable, timed-out or failed. Older daemons omit it.
+    /// labels-differ, demoted, unrecorded or old-program; else by the status invalid, unauthenticated,
+    /// forbidden, not-found, conflict, bad-data, unsupported, unavailable, timed-out or failed.
     /// </summary>
     public string? Reason { get; init; }
 

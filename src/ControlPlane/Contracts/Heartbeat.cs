@@ -26,7 +26,7 @@ internal sealed record Heartbeat
     /// <summary>True if it stops for a restart that may take as long as a boot; else null.</summary>
     public bool? IsRestartSlow { get; init; }
 
-    /// <summary>The command level of its program; 0 from an older release.</summary>
+    /// <summary>The level of its program.</summary>
     public int Level { get; init; }
 
     /// <summary>The names of its disks that do not work; null for none.</summary>
@@ -59,7 +59,7 @@ internal sealed record Heartbeat
     public static HashSet<string>? VolumesOf(IEnumerable<NvmePathReport>? paths) =>
         paths?.Select(path => path.Volume).ToHashSet(StringComparer.Ordinal);
 
-    /// <summary>The same news for a voter of <see cref="ClusterRules.ScaleLevel"/>, in short.</summary>
+    /// <summary>The same news, in short.</summary>
     public Heartbeat WithoutHealthy(ClusterState state)
     {
         ILookup<string, HeldVolume> held = Volumes.ToLookup(one => one.Volume, StringComparer.Ordinal);

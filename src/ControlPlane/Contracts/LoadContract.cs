@@ -2,7 +2,7 @@ namespace Ublk.ControlPlane.Contracts;
 
 /// <summary>The counters of all nodes. A rate is the difference of two readings.</summary>
 /// <param name="Nodes">The nodes that answered.</param>
-/// <param name="Missing">Names of the nodes that did not, or whose release does not count.</param>
+/// <param name="Missing">Names of the nodes that did not.</param>
 internal sealed record LoadView(IReadOnlyList<NodeCounters> Nodes, IReadOnlyList<string> Missing);
 
 /// <summary>What one node has counted. A counter starts at 0 when its volume or replica is opened.</summary>
@@ -18,7 +18,7 @@ internal sealed record NodeCounters(
 /// <param name="Volume">Its name.</param>
 /// <param name="Requests">The answered requests, by kind.</param>
 /// <param name="Waiting">The requests that are not answered yet, by reason.</param>
-/// <param name="Departures">How often replicas left the stream, by reason; null before release 0.4.</param>
+/// <param name="Departures">How often replicas left the stream, by reason.</param>
 internal sealed record VolumeCounters(
     string Volume, IReadOnlyList<RequestCounters> Requests, IReadOnlyList<WaitingRequests> Waiting,
     IReadOnlyList<StreamDepartures>? Departures = null);

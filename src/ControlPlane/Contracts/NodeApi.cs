@@ -38,7 +38,6 @@ internal static class NodeApi
     public static Endpoint<DrainRequest, JobView> DrainNode { get; } =
         new($"POST /v1/nodes/{NodeName}/drain")
         {
-            // Older daemons refuse any body.
             EmptyBody = new(),
         };
 

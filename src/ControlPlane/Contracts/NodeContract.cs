@@ -100,9 +100,7 @@ internal sealed record NodeView
     /// <summary>Bytes used on its disks by all files; null while it does not answer.</summary>
     public long? UsedBytes { get; init; }
 
-    /// <summary>
-    /// Bytes that its replicas may still allocate; null while it does not answer, or from an older release.
-    /// </summary>
+    /// <summary>Bytes that its replicas may still allocate; null while it does not answer.</summary>
     public long? PromisedBytes { get; init; }
 
     /// <summary>Number of replicas on it, according to the metadata.</summary>

@@ -12,7 +12,7 @@ internal static class NodeRpcs
     private static readonly TimeSpan s_hook = TimeSpan.FromSeconds(110);
     private static readonly PeerJson s_json = PeerJson.Default;
 
-    /// <summary>Tells everything if there is no scope. An older release always does.</summary>
+    /// <summary>Tells everything if there is no scope.</summary>
     public static Rpc<ReportScope?, NodeReport> Report { get; } =
         new("v1/node/report", s_json.ReportScope!, s_json.NodeReport) { IsRequestOptional = true };
 
@@ -41,11 +41,10 @@ internal static class NodeRpcs
     public static Rpc<PeerRenewRequest, PeerRenewResponse> Renew { get; } =
         new("v1/node/renew", s_json.PeerRenewRequest, s_json.PeerRenewResponse);
 
-    /// <summary>Unknown to releases before 0.5.</summary>
     public static Rpc<Nothing, TrustReport> Trust { get; } =
         new("v1/node/trust", s_json.Nothing, s_json.TrustReport);
 
-    /// <summary>Does nothing. Unknown to releases before 0.5.</summary>
+    /// <summary>Does nothing.</summary>
     public static Rpc<Nothing, Nothing> Ping { get; } = new("v1/node/ping", s_json.Nothing, s_json.Nothing);
 
     public static Rpc<PeerServiceRequest, ServiceFitness> CheckService { get; } =
@@ -54,7 +53,7 @@ internal static class NodeRpcs
     public static Rpc<PeerFilesystemRequest, Nothing> PrepareFilesystem { get; } =
         new("v1/services/filesystem", s_json.PeerFilesystemRequest, s_json.Nothing) { Limit = s_long * 4 };
 
-    /// <summary>For the metadata leader. Unknown to releases before 0.5.</summary>
+    /// <summary>For the metadata leader.</summary>
     public static Rpc<AuthorityChange, Nothing> ChangeAuthority { get; } =
         new("v1/node/authority", s_json.AuthorityChange, s_json.Nothing) { Limit = s_long };
 }

@@ -72,6 +72,6 @@ internal sealed record NvmeView
 
 /// <summary>A host that is connected to the reporting node.</summary>
 /// <param name="Volume">Name of its volume.</param>
-/// <param name="Source">The host's IP address; null from releases up to 0.4.</param>
+/// <param name="Source">The host's IP address.</param>
 internal sealed record NvmePathReport(
     string Volume, NvmePathState State, long KeepAliveMs, string? Source = null);

@@ -30,9 +30,7 @@ internal sealed record PeerAttachRequest
     /// <summary>The name of the only node that it may be taken from; null for any.</summary>
     public string? Holder { get; init; }
 
-    /// <summary>
-    /// Whether its frontends refuse writes. An older program would ignore this and the holder.
-    /// </summary>
+    /// <summary>Whether its frontends refuse writes.</summary>
     public bool IsReadOnly { get; init; }
 
     /// <summary>Whether the node that has the volume keeps it, and the two share it.</summary>

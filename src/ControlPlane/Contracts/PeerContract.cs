@@ -60,7 +60,7 @@ internal sealed record PeerRenewRequest(string? Certificate);
 /// <param name="Request">PEM; null once the node uses the new key.</param>
 internal sealed record PeerRenewResponse(string? Request)
 {
-    /// <summary>SHA-256 of the key that the node presents now; null from an older release.</summary>
+    /// <summary>SHA-256 of the key that the node presents now.</summary>
     public string? Shown { get; init; }
 }
 
@@ -100,7 +100,7 @@ internal sealed record ReplicaStatus
     /// <summary>Number of the newest configuration that it has recorded; 0 if unknown.</summary>
     public ulong Configuration { get; init; }
 
-    /// <summary>The newest epoch that it took part in; null if closed, and from an older release.</summary>
+    /// <summary>The newest epoch that it took part in; null if closed.</summary>
     public ulong? Epoch { get; init; }
 
     /// <summary>The sequence up to which it has applied that epoch's operations.</summary>
@@ -125,16 +125,13 @@ internal sealed record PlaceReport(
     int Place, [property: JsonConverter(typeof(StageConverter<ReplicaStage>))] ReplicaStage? Stage,
     string? Problem, string? Damage)
 {
-    /// <summary>
-    /// Whether the writer can use it for the regions that it is not missing; false from an older release,
-    /// which cannot.
-    /// </summary>
+    /// <summary>Whether the writer can use it for the regions that it is not missing.</summary>
     public bool CountsWhereWhole { get; init; }
 
     /// <summary>Number of 1 MiB regions that it is missing; null if it is not resyncing.</summary>
     public long? MissingRegions { get; init; }
 
-    /// <summary>Regions that its resync has skipped as holes; null also from an older release.</summary>
+    /// <summary>Regions that its resync has skipped as holes.</summary>
     public long? SkippedRegions { get; init; }
 
     /// <summary>Recent resync rate in bytes per second; null if unknown.</summary>
@@ -258,12 +255,12 @@ internal sealed record NodeReport
 
     public required string Version { get; init; }
 
-    /// <summary>The command level of its program; null from an older release.</summary>
+    /// <summary>The level of its program.</summary>
     public int? Level { get; init; }
 
     public required long FreeBytes { get; init; }
 
-    /// <summary>Bytes that its replicas may still allocate; null from an older release.</summary>
+    /// <summary>Bytes that its replicas may still allocate.</summary>
     public long? PromisedBytes { get; init; }
 
     public required long TotalBytes { get; init; }
@@ -278,7 +275,7 @@ internal sealed record NodeReport
 
     public string? Disk { get; init; }
 
-    /// <summary>Its disks, of which the figures above are the sums; null from an older release.</summary>
+    /// <summary>Its disks, of which the figures above are the sums.</summary>
     public IReadOnlyList<DiskView>? Disks { get; init; }
 
     /// <inheritdoc cref="NodeView.DiskProblem"/>
@@ -290,53 +287,46 @@ internal sealed record NodeReport
     /// <summary>Paths of images that the metadata does not list.</summary>
     public required IReadOnlyList<string> Orphans { get; init; }
 
-    /// <summary>Whether it can create ublk devices; null from an older release.</summary>
+    /// <summary>Whether it can create ublk devices.</summary>
     public bool? HasDevices { get; init; }
 
     /// <summary>Its connected NVMe hosts; null if it does not serve NVMe/TCP.</summary>
     public IReadOnlyList<NvmePathReport>? NvmePaths { get; init; }
 
-    /// <summary>The disk space that the orphans use; null from an older release.</summary>
+    /// <summary>The disk space that the orphans use.</summary>
     public long? OrphanBytes { get; init; }
 
-    /// <summary>The most replicas that it takes; null from an older release.</summary>
+    /// <summary>The most replicas that it takes.</summary>
     public int? MaxReplicas { get; init; }
 
-    /// <summary>Whether it keeps files that may be the last copy, whatever it is asked.</summary>
-    public bool DecidesRemovals { get; init; }
+    /// <summary>Release 0.5 asks a node to remove leftover files only if it says this.</summary>
+    public bool DecidesRemovals { get; } = true;
 
-    /// <summary>The progress of the jobs that this node carries out; null from an older release.</summary>
+    /// <summary>The progress of the jobs that this node carries out.</summary>
     public IReadOnlyList<JobProgressReport>? Jobs { get; init; }
 
-    /// <summary>Null from an older release.</summary>
     public IReadOnlyList<AttachmentHold>? Holds { get; init; }
 
     /// <summary>Its news of each service; null for none.</summary>
     public IReadOnlyList<ServiceStatus>? Services { get; init; }
 
-    /// <summary>The IDs of the volumes of which it has a cut; null from an older release.</summary>
+    /// <summary>The IDs of the volumes of which it has a cut.</summary>
     public IReadOnlyList<string>? Cuts { get; init; }
-
-    /// <summary>Its level; 0 for a program without jobs, and null for one that only announces it.</summary>
-    [JsonIgnore]
-    public int? KnownLevel => Level ?? (Jobs is null ? 0 : null);
 
     public required IReadOnlyList<ReplicaStatus> Replicas { get; init; }
 
     public required IReadOnlyList<AttachmentReport> Attachments { get; init; }
 
-    /// <summary>Volumes that it has lost since its daemon was started; null from an older program.</summary>
+    /// <summary>Volumes that it has lost since its daemon was started.</summary>
     public IReadOnlyList<LostVolume>? Lost { get; init; }
 
-    /// <summary>
-    /// The controller's notes on volumes, if this node is the metadata leader; null from an older release.
-    /// </summary>
+    /// <summary>The controller's notes on volumes, if this node is the metadata leader.</summary>
     public IReadOnlyList<ControlNote>? Control { get; init; }
 
-    /// <summary>The broken links that it knows as a voter; null from an older release.</summary>
+    /// <summary>The broken links that it knows as a voter.</summary>
     public IReadOnlyList<NodeLink>? BrokenLinks { get; init; }
 
-    /// <summary>What scheduled snapshots may take of each disk; null from an older release.</summary>
+    /// <summary>What scheduled snapshots may take of each disk.</summary>
     public IReadOnlyDictionary<string, long>? ScheduleSpaceBytes { get; init; }
 }
 
@@ -349,7 +339,7 @@ internal sealed record NodeReport
 internal sealed record PeerJoinRequest(
     string Token, string Secret, string Name, string Address, string Domain, string Request)
 {
-    /// <summary>Unix time in milliseconds by its clock; 0 from an older program.</summary>
+    /// <summary>Unix time in milliseconds by its clock.</summary>
     public long NowMs { get; init; }
 
     /// <summary>The command level of its program.</summary>
@@ -361,7 +351,7 @@ internal sealed record PeerJoinRequest(
     /// <inheritdoc cref="NodeRequest.WithoutDisks"/>
     public bool? WithoutDisks { get; init; }
 
-    /// <summary>Whether it joins as a witness; an older program would ignore this.</summary>
+    /// <summary>Whether it joins as a witness.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsWitness { get; init; }
 }
@@ -372,7 +362,7 @@ internal sealed record PeerJoinRequest(
 /// <param name="View">The cluster's metadata.</param>
 internal sealed record PeerJoinResponse(uint Node, string Certificate, MetadataView View)
 {
-    /// <summary>The current addresses of all nodes; null from an older release.</summary>
+    /// <summary>The current addresses of all nodes.</summary>
     public IReadOnlyList<NodeContact>? Contacts { get; init; }
 }
 
@@ -384,10 +374,7 @@ internal sealed record PeerCertifyRequest(uint Node, string Request);
 /// <param name="Certificate">PEM.</param>
 internal sealed record PeerCertifyResponse(string Certificate)
 {
-    /// <summary>
-    /// The cluster's metadata, for a node whose certificate had expired; null for other nodes, and from an
-    /// older release.
-    /// </summary>
+    /// <summary>The cluster's metadata, for a node whose certificate had expired; else null.</summary>
     public MetadataView? View { get; init; }
 }
 

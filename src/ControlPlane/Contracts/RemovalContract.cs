@@ -6,7 +6,7 @@ namespace Ublk.ControlPlane.Contracts;
 [JsonConverter(typeof(JsonStringEnumConverter<RemovalCause>))]
 internal enum RemovalCause
 {
-    /// <summary>An operator insists. An older release names no cause, and has decided by itself.</summary>
+    /// <summary>An operator insists.</summary>
     Forced,
     /// <summary>The replica has left its group in order, or its volume is being deleted.</summary>
     Retired,

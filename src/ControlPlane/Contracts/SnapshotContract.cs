@@ -42,9 +42,7 @@ internal sealed record SnapshotRequest
     /// <summary>Whether the volume hook freezes the filesystem around the cut.</summary>
     public bool Freeze { get; init; }
 
-    /// <summary>
-    /// Whether the replica on the volume's own host may take it while older nodes allow only one copy.
-    /// </summary>
+    /// <summary>It has no effect on a snapshot that is kept.</summary>
     public bool Local { get; init; }
 
     /// <summary>A node whose replica takes it; null lets the cluster choose.</summary>
@@ -118,10 +116,10 @@ internal sealed record SnapshotView
     /// <summary>All volumes that were cut at the same moment; null for a single volume.</summary>
     public IReadOnlyList<string>? Group { get; init; }
 
-    /// <summary>Whether it has enough copies; null from an older release.</summary>
+    /// <summary>Whether it has enough copies.</summary>
     public SnapshotState? State { get; init; }
 
-    /// <summary>All its copies; null from an older release.</summary>
+    /// <summary>All its copies.</summary>
     public IReadOnlyList<SnapshotCopyView>? Copies { get; init; }
 
     /// <summary>The digest of its checksums, which all copies have; null if it has none yet.</summary>

@@ -24,7 +24,7 @@ internal sealed record SourceView(
     /// <summary>The last point that it has received as a standby; absent if it never was one.</summary>
     public CommonPoint? Common { get; init; }
 
-    /// <summary>Whether it is read-only for the sake of a standby; older programs do not tell.</summary>
+    /// <summary>Whether it is read-only for the sake of a standby.</summary>
     public bool? IsDemoted { get; init; }
 
     /// <summary>
@@ -47,7 +47,10 @@ internal sealed record SourceView(
         if (Successor is not null && Successor != follower)
         {
             throw new CommandException(
-                ExitCode.Busy, $"in the source cluster: {StandbyRules.DemotedFor(Name, Successor)}");
+                ExitCode.Busy, $"in the source cluster: {StandbyRules.DemotedFor(Name, Successor)}")
+            {
+                Reason = Reasons.Demoted,
+            };
         }
     }
 }

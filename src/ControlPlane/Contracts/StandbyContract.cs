@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.State;
 using static Ublk.ControlPlane.Contracts.RequestRules;
@@ -146,8 +147,8 @@ internal sealed record StandbyView
             IsBehind = standby.Policy.IsBehind(age), IsReceiving = standby.IsReceiving,
             Diverged = volumes.Select(one => one.Readable(standby.Diverged, state)).Max(one => one?.Name),
             Fallback = standby.WholeStateIn(state) is { IsFallback: true } own ? own.Name : null,
-            IsSwitching = standby.IsSwitching ? true : null, Problem = standby.Failure(),
-            Reason = ReleasedTexts.ReasonOfRound(standby.Failure()),
+            IsSwitching = standby.IsSwitching ? true : null, Problem = standby.Trouble?.Failure,
+            Reason = standby.Trouble?.Reason is Reasons.NoSpace ? Reasons.NoSpace : null,
             IsPaused = standby.IsPausedIn(state) ? true : null,
         };
     }

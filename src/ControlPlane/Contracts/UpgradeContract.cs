@@ -7,7 +7,7 @@ internal sealed record MaintenanceRequest(bool IsForced = false);
 /// <summary>The plan for restarting all nodes, one at a time.</summary>
 /// <param name="IsSafe">Whether the next restart is safe now.</param>
 /// <param name="Next">The first node that runs an older program than another; else the first node.</param>
-/// <param name="Level">The highest command level that the cluster has used. No node can go below it.</param>
+/// <param name="Level">The cluster's level. No node can go below it.</param>
 /// <param name="Restarts">All nodes, in the order in which to restart them.</param>
 /// <param name="Abilities">What the cluster can do, and cannot do yet.</param>
 internal sealed record UpgradeView(
@@ -26,7 +26,7 @@ internal sealed record RestartView
     /// <summary>Version of its program; absent while it does not answer.</summary>
     public string? Version { get; init; }
 
-    /// <summary>The command level of its program; absent if that is unknown.</summary>
+    /// <summary>The level of its program; absent if that is unknown.</summary>
     public int? Level { get; init; }
 
     /// <summary>Whether another node runs a newer program.</summary>
@@ -53,7 +53,7 @@ internal sealed record Obstacle(string Code, string Text, string Command);
 
 /// <summary>Something that the cluster can do when all nodes support it.</summary>
 /// <param name="Name">Its name.</param>
-/// <param name="Level">The command level that brings it.</param>
+/// <param name="Level">The level that brings it.</param>
 /// <param name="Description">What an operator can do with it.</param>
 /// <param name="IsAvailable">Whether the cluster can use it now.</param>
 /// <param name="HeldBackBy">The nodes to upgrade or start first; empty if it is available.</param>

@@ -62,7 +62,7 @@ internal sealed record VolumeFateView(string Volume, WhatIfOutcome Outcome, stri
     /// <summary>True if its writes would be slower until a resync ends; else absent.</summary>
     public bool? IsSlower { get; init; }
 
-    /// <summary>Whether a detached volume could still be attached. Older daemons omit it.</summary>
+    /// <summary>Whether a detached volume could still be attached.</summary>
     public bool? CanAttach { get; init; }
 
     /// <summary>The command that prevents the stop, or else ends it; null for none.</summary>

@@ -143,10 +143,9 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             }
         }
 
-        bool areJoined = actions.Count > options.SingleFailovers && MayJoinFailovers(moment.State);
         return new(actions, notes)
         {
-            ActionsPerCommand = areJoined ? FailOverVolumes.MaxParts : 1,
+            RaisesLevel = moment.State.Level < ClusterRules.Level && AreAllUpgraded(moment),
             ServiceActions = moment.State.Services.Count == 0 ? [] : DecideServices(moment, notes),
         };
     }
@@ -194,11 +193,9 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         return actions;
     }
 
-    // The last heartbeats decide, because asking for the levels would wait for the silent node. One that was
-    // stopped cleanly may be returning to an older release, and must not be shut out.
-    private bool MayJoinFailovers(ClusterState state) => state.Level >= ClusterRules.ScaleLevel ||
-        state.Nodes.Where(node => node.IsMember).All(
-            node => _watch.BeatOf(node.Id) is { Level: >= ClusterRules.ScaleLevel, IsPausing: false });
+    // A node that is away may be returning to the previous release, and must not be shut out.
+    private bool AreAllUpgraded(ControlMoment moment) => moment.State.Nodes.Where(node => node.IsMember).All(
+        node => _watch.IsThere(node.Id, moment.NowMs) && _watch.BeatOf(node.Id)?.Level >= ClusterRules.Level);
 
     private ControlAction? NextAction(ControlMoment moment, VolumeRecord volume, List<ControlNote> notes)
     {

@@ -59,8 +59,8 @@ internal sealed record ControlPlan(IReadOnlyList<ControlAction> Actions, IReadOn
     /// <summary>No actions and no notes.</summary>
     public static ControlPlan Empty { get; } = new([], []);
 
-    /// <summary>How many actions go into one command. If several do, all nodes have its level.</summary>
-    public int ActionsPerCommand { get; init; } = 1;
+    /// <summary>Whether to raise the cluster to this release's level, which all members have now.</summary>
+    public bool RaisesLevel { get; init; }
 
     /// <summary>Each gets a command of its own.</summary>
     public IReadOnlyList<ServiceAction> ServiceActions { get; init; } = [];

@@ -57,9 +57,6 @@ internal sealed record ControlOptions
     /// <summary>Delay before a failed action is retried.</summary>
     public int RetryMs { get; init; } = 2000;
 
-    /// <summary>Up to so many failovers get a command each, which does not raise the level.</summary>
-    public int SingleFailovers { get; init; } = 8;
-
     /// <summary>How many copies a disk receives at a time.</summary>
     public int RebuildSlots { get; init; } = 2;
 

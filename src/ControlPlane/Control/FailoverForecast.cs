@@ -16,7 +16,7 @@ internal sealed record LiveNode(Heartbeat Beat, long AliveMs)
         new Heartbeat
         {
             Node = report.Node, Nonce = 1, HasDevices = report.HasDevices ?? true, IsPausing = false,
-            Level = report.Level ?? 0, Heard = [],
+            Heard = [],
             LogFault = report.LogProblem is { } problem ? new LogFault(problem, IsLost: false) : null,
             NvmePaths = Heartbeat.VolumesOf(report.NvmePaths),
             Services = report.Services,

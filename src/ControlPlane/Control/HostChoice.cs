@@ -74,11 +74,8 @@ internal sealed class HostChoice(NodeWatch watch)
         }
 
         IReadOnlyList<int> inSync = watch.BeatOf(attachment.Node)?.Of(volume)?.InSync ?? [];
-
-        // A program below the cluster's level may not learn that it has got the volume.
         ranked = fit
             .OrderBy(node => failed.Contains(node.Id))
-            .ThenByDescending(node => watch.BeatOf(node.Id)!.Level >= state.Level)
             .ThenByDescending(node => HasPath(volume, node.Id))
             .ThenBy(node => volume.Replicas.Count(
                 replica => watch.IsThere(replica.Node, nowMs) && !Reaches(node, replica)))

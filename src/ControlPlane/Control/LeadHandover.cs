@@ -28,10 +28,8 @@ internal sealed class LeadHandover(uint self, NodeWatch nodes, LinkWatch links)
             return null;
         }
 
-        // A voter below the cluster's level is kept out of the log.
         bool IsBetter(NodeRecord node) => node.Id != self && moment.Voters.Contains(node.Id) &&
-            nodes.BeatOf(node.Id) is { LogFault: null } beat && beat.Level >= moment.State.Level &&
-            links.MissedBy(node.Id, nowMs) < broken.Length;
+            nodes.BeatOf(node.Id) is { LogFault: null } && links.MissedBy(node.Id, nowMs) < broken.Length;
         if (moment.State.Nodes.FirstOrDefault(IsBetter) is not { } better)
         {
             return null;

@@ -53,10 +53,10 @@ internal sealed class StandbyRound(StandbyRecord standby, IStandbySites sites)
     public async Task RunAsync()
     {
         await KeepPointAsync();
-        SourceView[] sources = await SourcesAsync();
+        _ = await SourcesAsync();
         if (standby.IsSwitching)
         {
-            await DemoteAsync(sources);
+            await DemoteAsync();
         }
 
         // Before the cut is asked for, so that the age is never too low, and no two clocks are compared.
@@ -67,9 +67,6 @@ internal sealed class StandbyRound(StandbyRecord standby, IStandbySites sites)
             await KeepPointAsync();
         }
     }
-
-    // An older program does not say whether a volume is demoted, and refuses a request with successors.
-    private static bool IsOlder(SourceView[] sources) => sources.All(source => source.IsDemoted is null);
 
     private async Task ReceiveAsync(IReadOnlyList<ReadingView> cuts, long atMs)
     {
@@ -102,39 +99,25 @@ internal sealed class StandbyRound(StandbyRecord standby, IStandbySites sites)
     // Returns false if another round is needed: a replica that was away at the cuts knows no changes since.
     private async Task<bool> ConfirmAsync(IReadOnlyList<ReadingView> cuts)
     {
-        SourceView[] sources = await StillDemotedAsync();
-        if (IsOlder(sources))
+        await RequireDemotedAsync();
+        bool? areUnchanged = await sites.AreUnchangedAsync(cuts);
+        if (areUnchanged == false)
         {
-            // Only a second demotion makes sure there. A source that is in use again is spared it.
-            RequireUnchanged(await sites.AreUnchangedAsync(cuts) == true);
-            await DemoteAsync(sources);
+            throw new CommandException(ExitCode.Busy, "its source may have been written during the switch");
         }
 
-        bool? areUnchanged = await sites.AreUnchangedAsync(cuts);
-        RequireUnchanged(areUnchanged ?? !IsOlder(sources));
-
         // That has taken a cut, which may last for seconds.
-        _ = await StillDemotedAsync();
+        await RequireDemotedAsync();
         return areUnchanged == true;
     }
 
-    private async Task<SourceView[]> StillDemotedAsync()
+    private async Task RequireDemotedAsync()
     {
         SourceView[] sources = await SourcesAsync();
-        if (Array.Find(sources, source => source.IsDemoted == false) is { } writable)
+        if (Array.Find(sources, source => source.IsDemoted != true) is { } writable)
         {
             throw new CommandException(ExitCode.Busy,
                 $"in the source cluster: volume {writable.Name} was made writable again during the switch");
-        }
-
-        return sources;
-    }
-
-    private static void RequireUnchanged(bool isUnchanged)
-    {
-        if (!isUnchanged)
-        {
-            throw new CommandException(ExitCode.Busy, "its source may have been written during the switch");
         }
     }
 
@@ -154,10 +137,10 @@ internal sealed class StandbyRound(StandbyRecord standby, IStandbySites sites)
         return [.. sources];
     }
 
-    private Task DemoteAsync(SourceView[] sources) =>
+    private Task DemoteAsync() =>
         sites.DemoteSourcesAsync(new([.. standby.Members.Select(member => member.Source)])
         {
-            Successors = IsOlder(sources) ? null : [.. standby.Members.Select(member => member.Volume)],
+            Successors = [.. standby.Members.Select(member => member.Volume)],
         });
 
     // Old points go first, because a new one may need their room.

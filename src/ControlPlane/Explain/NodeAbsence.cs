@@ -13,9 +13,7 @@ internal sealed record Stop(Obstacle Obstacle, bool IsUnavoidable, VolumeSituati
 /// Finds what a planned absence of a node would stop. Other nodes in maintenance count as absent, because
 /// they may go at any moment. Pure.
 /// </summary>
-/// <param name="level">The command level that the cluster has used.</param>
-internal sealed class NodeAbsence(
-    IReadOnlyList<NodeView> nodes, IReadOnlyList<VolumeSituation> volumes, int level)
+internal sealed class NodeAbsence(IReadOnlyList<NodeView> nodes, IReadOnlyList<VolumeSituation> volumes)
 {
     private readonly ILookup<string, VolumeSituation> _attached = volumes
         .Where(volume => volume.AttachedNode is not null)
@@ -42,15 +40,11 @@ internal sealed class NodeAbsence(
         s.Facts.Record, replica => replica.Node != node.Id && s.Replicas.Any(
             one => one.Id == replica.Id && one is { IsInSync: true, NodeView.MaintenanceSince: null }));
 
-    // A voter below the cluster's level is kept out of the log.
     private Stop? StopOfMetadata(NodeView node)
     {
         NodeView[] voters = [.. nodes.Where(one => one.IsVoter)];
         NodeView[] away =
-        [
-            .. voters.Where(one => one.Id != node.Id &&
-                (!one.Votes() || one.MaintenanceSince is not null || one.Level < level)),
-        ];
+            [.. voters.Where(one => one.Id != node.Id && (!one.Votes() || one.MaintenanceSince is not null))];
         NodeView[] left = [.. voters.Where(one => one.Id != node.Id).Except(away)];
         if (!node.IsVoter || BrokenLinks.LeaveMajority(left, voters.Length))
         {
@@ -85,7 +79,6 @@ internal sealed class NodeAbsence(
     {
         { MaintenanceSince: not null } => "is in maintenance",
         { LogProblem: not null } => "has no running log",
-        { IsReachable: true } => "runs too old a program",
         _ => "does not answer",
     };
 

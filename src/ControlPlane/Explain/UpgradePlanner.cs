@@ -7,12 +7,10 @@ namespace Ublk.ControlPlane.Explain;
 
 /// <summary>Decides the order of restarts, and whether each is safe now. Pure.</summary>
 /// <param name="fates">What would happen to the volumes if a node did not come back.</param>
-/// <param name="progress">The jobs that the nodes carry out, recorded or not.</param>
 internal sealed class UpgradePlanner(
-    ClusterView cluster, IReadOnlyList<VolumeSituation> volumes, WhatIfView fates,
-    IReadOnlyList<JobProgressReport> progress)
+    ClusterView cluster, IReadOnlyList<VolumeSituation> volumes, WhatIfView fates)
 {
-    private readonly NodeAbsence _absence = new(cluster.Nodes, volumes, cluster.Level);
+    private readonly NodeAbsence _absence = new(cluster.Nodes, volumes);
 
     /// <summary>
     /// The plan. Nodes that are down come first, since they block the others. The leader comes last, so that
@@ -33,13 +31,11 @@ internal sealed class UpgradePlanner(
 
     private AbilityView ViewOf(Ability ability)
     {
-        string[] holders = ability.Level <= cluster.Level ? [] :
-        [
-            .. cluster.Nodes.Select(node => new NodeLevel(node.Name, node.IsVoter, node.Level))
-                .Where(node => node.HoldsBack(ability.Level)).Select(node => node.Name),
-        ];
-        return new AbilityView(
-            ability.Name, ability.Level, ability.Description, holders.Length == 0, holders);
+        bool isAvailable = ability.Level <= Math.Max(cluster.Level, ClusterRules.PreviousLevel);
+        IEnumerable<string> holders = cluster.Nodes
+            .Where(node => !isAvailable && (!node.IsReachable || node.Level < ability.Level))
+            .Select(node => node.Name);
+        return new AbilityView(ability.Name, ability.Level, ability.Description, isAvailable, [.. holders]);
     }
 
     private RestartView RestartOf(NodeView node)
@@ -99,21 +95,12 @@ internal sealed class UpgradePlanner(
             yield return new Obstacle("job", $"job {job.Id} runs: {job.Title}", $"qublk job {job.Id}");
         }
 
-        // While a node runs the first release, only the daemon that was asked lists a job.
-        foreach (JobProgressReport job in progress.Where(
-            job => !cluster.Jobs.Any(listed => listed.Id == job.Job && listed.Stage == JobStage.Running)))
-        {
-            yield return new Obstacle(
-                "job", $"a job runs in another daemon: {job.Step}", OperatorCommand.Status.Line);
-        }
-
         if (volumes.Any(volume => DrillVolume.Is(volume.Facts.Record)))
         {
             yield return new Obstacle("drill", "a drill runs", "qublk drill list");
         }
     }
 
-    // The first release records no jobs, so its changes show only in the volume.
     private static Obstacle? OfVolume(VolumeSituation s)
     {
         (string Code, string Text)? found = WhyUnsettled(s);

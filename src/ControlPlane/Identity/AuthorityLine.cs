@@ -7,7 +7,7 @@ namespace Ublk.ControlPlane.Identity;
 /// The succession of a cluster's certificate authorities, as one PEM text: the current authority's
 /// certificate; those of former authorities that are still trusted, newest first; and the handover from each
 /// authority to the next (<see cref="KeyHandover"/>), oldest first. A node that trusts any of them can follow
-/// the handovers to the current one. Older releases read only the first certificate.
+/// the handovers to the current one.
 /// </summary>
 internal static class AuthorityLine
 {

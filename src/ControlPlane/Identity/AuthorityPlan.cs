@@ -11,7 +11,7 @@ internal sealed record AuthorityTerm(string Key, CertificateLife Life);
 /// <param name="Issuer">The key of the authority that has issued its certificate; null if unknown.</param>
 internal sealed record TrustReport(DateTimeOffset Now, string? Issuer);
 
-/// <param name="Report">Null if the node does not answer, or runs an older release.</param>
+/// <param name="Report">Null if the node does not answer.</param>
 internal sealed record PolledMember(string Name, bool IsVoter, TrustReport? Report);
 
 /// <param name="Replaces">Whether a new authority takes over.</param>
@@ -86,7 +86,7 @@ internal sealed class AuthorityPlan(IReadOnlyList<AuthorityTerm> line)
         string? DoubtOf(PolledMember member) => member.Report is { } report
             ? ClockGap.ProblemOf($"node {member.Name}", report.Now, "the leader", now)
             : $"node {member.Name} must confirm the leader's clock, which says {ClockGap.Text(now)}, but " +
-                "it does not answer or runs an older program";
+                "it does not answer";
 
         string? Among(IEnumerable<PolledMember> group)
         {

@@ -6,13 +6,9 @@ using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Identity;
 
-/// <summary>
-/// The content of node.json. Format 1 is the bare identity. Format 2 replaces it once the cluster has used a
-/// command level above 0, and nests the identity: the first release checks no version in a non-voter's
-/// directory, but refuses to start without an identity.
-/// </summary>
+/// <summary>The content of node.json. Format 1 is the bare identity, and format 2 nests it.</summary>
 /// <param name="Format">1 or 2.</param>
-/// <param name="Level">The lowest command level of a program that may use the directory.</param>
+/// <param name="Level">The lowest level of a program that may use the directory.</param>
 /// <param name="Identity">The node's identity; null if the file is damaged, or of a newer format.</param>
 internal sealed record IdentityFile(int Format, int Level, NodeIdentity? Identity)
 {
@@ -20,10 +16,6 @@ internal sealed record IdentityFile(int Format, int Level, NodeIdentity? Identit
     public const string Name = "node.json";
 
     private const int Nested = 2;
-
-    /// <summary>For an operator whom the first release has told that the file is damaged.</summary>
-    public string Note { get; } =
-        "A program that calls this file damaged is too old for the cluster. Install a newer one.";
 
     /// <summary>Reads the file of a directory, and changes nothing; null if there is none.</summary>
     /// <exception cref="UnauthorizedAccessException">The directory may not be read.</exception>
@@ -50,10 +42,8 @@ internal sealed record IdentityFile(int Format, int Level, NodeIdentity? Identit
     }
 
     /// <summary>The bytes of the file.</summary>
-    public static byte[] Encode(NodeIdentity identity, int level) => level == 0
-        ? JsonSerializer.SerializeToUtf8Bytes(identity, NodeJson.Default.NodeIdentity)
-        : JsonSerializer.SerializeToUtf8Bytes(
-            new IdentityFile(Nested, level, identity), NodeJson.Default.IdentityFile);
+    public static byte[] Encode(NodeIdentity identity, int level) => JsonSerializer.SerializeToUtf8Bytes(
+        new IdentityFile(Nested, level, identity), NodeJson.Default.IdentityFile);
 
     /// <summary>Returns the identity, if a program may use the directory.</summary>
     /// <param name="directory">Its path, for messages.</param>

@@ -32,8 +32,8 @@ internal sealed record AccessRecord(
     public IReadOnlyList<string>? Volumes { get; init; }
 }
 
-/// <summary>Adds an access. Requires <see cref="ClusterRules.SteeringLevel"/>.</summary>
+/// <summary>Adds an access.</summary>
 internal sealed record AddAccess(AccessRecord Access) : ClusterCommand;
 
-/// <summary>Revokes an access. Requires <see cref="ClusterRules.SteeringLevel"/>.</summary>
+/// <summary>Revokes an access.</summary>
 internal sealed record RevokeAccess(string Access) : ClusterCommand;

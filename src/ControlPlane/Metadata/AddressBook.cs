@@ -41,19 +41,8 @@ internal sealed class AddressBook(string? directory, Func<ClusterState> state)
     public NodeContact? Find(string firstAddress) =>
         state().Nodes.LastOrDefault(node => node.Address == firstAddress) is { } found ? Of(found) : null;
 
-    /// <summary>The command level that a node has last announced; null if it never has.</summary>
+    /// <summary>The level that a node has last announced; null if it never has.</summary>
     public int? LastLevelOf(NodeRecord node) => Of(node).Level is > 0 and int level ? level : null;
-
-    /// <summary>Corrects a node's level. The first release announces none, also after a downgrade.</summary>
-    /// <param name="contact">Its contact from before it was asked, so that a later announcement wins.</param>
-    /// <param name="level">The level that it has answered with.</param>
-    public void Correct(NodeContact contact, int level)
-    {
-        if (contact.Level != level)
-        {
-            Merge([contact with { Level = level, Version = contact.Version + 1 }]);
-        }
-    }
 
     /// <summary>The current address of the node with a first address.</summary>
     public string Resolve(string firstAddress) => Find(firstAddress)?.Address ?? firstAddress;
@@ -88,12 +77,10 @@ internal sealed class AddressBook(string? directory, Func<ClusterState> state)
             bool MayExist(NodeContact one) => known.Count == 0 || known.Contains(one.Node) ||
                 (one.Node > last && one.Node - last <= ClusterRules.MaxNodes);
 
-            // An older release passes a contact on without the members that it does not know.
             NodeContact[] merged =
             [
                 .. _contacts.Concat(heard.Where(IsValid)).Where(MayExist).OrderBy(one => one.Node)
-                    .ThenByDescending(one => one.Version).ThenBy(one => one.Nvme is null)
-                    .DistinctBy(one => one.Node),
+                    .ThenByDescending(one => one.Version).DistinctBy(one => one.Node),
             ];
             if (!merged.SequenceEqual(_contacts))
             {

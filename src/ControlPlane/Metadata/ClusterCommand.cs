@@ -10,6 +10,7 @@ namespace Ublk.ControlPlane.Metadata;
 /// </summary>
 [JsonPolymorphic(TypeDiscriminatorPropertyName = "command")]
 [JsonDerivedType(typeof(MakeCluster), "make-cluster")]
+[JsonDerivedType(typeof(RaiseLevel), "raise-level")]
 [JsonDerivedType(typeof(AddToken), "add-token")]
 [JsonDerivedType(typeof(RevokeToken), "revoke-token")]
 [JsonDerivedType(typeof(AdmitNode), "admit-node")]
@@ -78,31 +79,42 @@ namespace Ublk.ControlPlane.Metadata;
 internal abstract record ClusterCommand
 {
     /// <summary>
-    /// The ID of the volume that it names, whose name may be another volume's by now. The leader refuses the
-    /// command before it enters the log; so older voters can ignore the member, and it needs no level. A
-    /// command that names a record's version is safe without it, because no two volumes share a version.
+    /// The cluster has at least this level afterwards. A program that does not know the command can thus tell
+    /// it from an invalid one. Set by <see cref="CommandLevels.At"/>.
     /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public int Level { get; init; }
+
+    /// <summary>The ID of the volume that an <see cref="INamesVolume"/> is for; null for any.</summary>
     public string? VolumeId { get; init; }
 
     /// <summary>The command, for no other volume than that of this ID.</summary>
     public ClusterCommand For(string volumeId) => this with { VolumeId = volumeId };
-}
 
-/// <summary>The volume that an encoded command of any kind names.</summary>
-internal sealed record CommandSubject(string? Volume, string? VolumeId, ulong? Version)
-{
-    /// <summary>Null if the command is unreadable.</summary>
-    public static CommandSubject? Of(ReadOnlySpan<byte> command)
+    /// <summary>The command's bytes in the log.</summary>
+    public byte[] Encode() => JsonSerializer.SerializeToUtf8Bytes(this, MetadataJson.Default.ClusterCommand);
+
+    /// <summary>Null if the bytes are no command that this program knows.</summary>
+    public static ClusterCommand? Decode(ReadOnlySpan<byte> command)
     {
         try
         {
-            return JsonSerializer.Deserialize(command, MetadataJson.Default.CommandSubject);
+            return JsonSerializer.Deserialize(command, MetadataJson.Default.ClusterCommand);
         }
-        catch (JsonException)
+        catch (Exception failure) when (failure is JsonException or NotSupportedException)
         {
             return null;
         }
     }
+}
+
+/// <summary>
+/// A command that names a volume, whose name may be another volume's by now. One that also names a record's
+/// version is safe without this, because no two volumes share a version.
+/// </summary>
+internal interface INamesVolume
+{
+    string Volume { get; }
 }
 
 /// <summary>The first command: the cluster, and its first node.</summary>
@@ -175,9 +187,7 @@ internal sealed record CreateVolume(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public DegradePolicy Degrade { get; init; }
 
-    /// <summary>
-    /// See <see cref="VolumeRecord.Filling"/>. Requires <see cref="ClusterRules.BackupsLevel"/>.
-    /// </summary>
+    /// <summary>See <see cref="VolumeRecord.Filling"/>.</summary>
     public string? Filling { get; init; }
 
     /// <summary>Null for none.</summary>
@@ -243,7 +253,7 @@ internal sealed record DeleteVolume(string Volume, ulong Version) : ClusterComma
 /// </param>
 /// <param name="Above">An epoch that replicas have promised; the one given is above it, too.</param>
 internal sealed record AttachVolume(string Volume, uint Node, ulong Nonce, ulong After, ulong Above)
-    : ClusterCommand
+    : ClusterCommand, INamesVolume
 {
     /// <summary>Whether to proceed if it is attached to another node or daemon process.</summary>
     public bool TakesOver { get; init; }
@@ -295,7 +305,7 @@ internal sealed record AttachVolume(string Volume, uint Node, ulong Nonce, ulong
 
 /// <summary>Detaches a volume.</summary>
 /// <param name="Epoch">The epoch of the attachment to end.</param>
-internal sealed record DetachVolume(string Volume, ulong Epoch) : ClusterCommand;
+internal sealed record DetachVolume(string Volume, ulong Epoch) : ClusterCommand, INamesVolume;
 
 /// <summary>Adds a replica to a volume as a learner, which does not vote yet.</summary>
 /// <param name="Version">The expected version of the record.</param>
@@ -321,12 +331,13 @@ internal sealed record Configure(string Volume, ulong Version, ConfigurationReco
 }
 
 /// <summary>A configuration has come into force on the replicas.</summary>
-internal sealed record ConfirmConfiguration(string Volume, ulong Number) : ClusterCommand;
+internal sealed record ConfirmConfiguration(string Volume, ulong Number) : ClusterCommand, INamesVolume;
 
 /// <summary>
 /// Used when the metadata may have lost commands, after a recovery or a restore from a copy. Revisions
 /// continue above all earlier ones, so no revision names two states, and nodes that saw the lost commands
 /// follow again. Volumes that may exclude replicas are latched (<see cref="VolumeRecord.IsLatched"/>).
+/// The numbers of replicas skip too (<see cref="VolumeRecord.SkippedReplicas"/>).
 /// </summary>
 /// <param name="Above">
 /// The highest revision that may have been given out; at most <see cref="Farthest"/> above the one now.
@@ -335,23 +346,21 @@ internal sealed record SkipRevisions(ulong Above) : ClusterCommand
 {
     /// <summary>More revisions than are ever lost; JSON numbers hold 2^21 such steps exactly.</summary>
     public const ulong Farthest = 1ul << 32;
+
+    /// <summary>More replicas than the lost commands have given to one volume.</summary>
+    public const uint ReplicaNumbers = 1000;
 }
 
-/// <summary>
-/// Replaces the certificate authority. All metadata voters must support
-/// <see cref="ClusterRules.AuthorityLevel"/> before this is proposed.
-/// </summary>
+/// <summary>Replaces the certificate authority.</summary>
 /// <param name="Former">The expected certificates of the current authorities.</param>
 /// <param name="Next">The authorities from now on, and the key of the one that issues.</param>
 internal sealed record ReplaceAuthority(string Former, AuthorityRecord Next) : ClusterCommand;
 
-/// <summary>Changes cluster-wide settings. Requires <see cref="ClusterRules.SettingsLevel"/>.</summary>
+/// <summary>Changes cluster-wide settings.</summary>
 /// <param name="Overcommit">See <see cref="ClusterState.Overcommit"/>.</param>
 internal sealed record ChangeCluster(double Overcommit) : ClusterCommand;
 
-/// <summary>
-/// Records a job, or finds the running job that it repeats. Requires <see cref="ClusterRules.JobsLevel"/>.
-/// </summary>
+/// <summary>Records a job, or finds the running job that it repeats.</summary>
 /// <param name="Job">The job; it gets a number above its own.</param>
 internal sealed record BeginJob(JobRecord Job) : ClusterCommand;
 
@@ -361,13 +370,17 @@ internal sealed record BeginJob(JobRecord Job) : ClusterCommand;
 /// <param name="ExitCode">0 on success.</param>
 internal sealed record EndJobStep(ulong Job, int Step, string Result, int ExitCode) : ClusterCommand
 {
-    /// <summary>Unix time in milliseconds. It needs no level: no command's effect depends on it.</summary>
+    /// <summary>Unix time in milliseconds.</summary>
     public long? AtMs { get; init; }
+
+    /// <summary>Whether the job is cancelled, so that all its later steps end too.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool Cancels { get; init; }
 }
 
 /// <summary>
 /// Gives up all other replicas of a detached volume without a joint configuration, and so all writes that
-/// only they have. Requires <see cref="ClusterRules.JobsLevel"/>.
+/// only they have.
 /// </summary>
 /// <param name="Version">The expected version of the record.</param>
 /// <param name="Kept">The voting replicas that remain, ascending.</param>
@@ -379,7 +392,7 @@ internal sealed record AcceptLoss(string Volume, ulong Version, IReadOnlyList<ui
 
 /// <summary>
 /// Admits a node in place of the one that has its name, whose key is revoked, and begins the job that moves
-/// that node's volumes and replicas to it. Requires <see cref="ClusterRules.JobsLevel"/>.
+/// that node's volumes and replicas to it.
 /// </summary>
 /// <param name="Steps">The steps of the job; those without a node get the new one.</param>
 internal sealed record ReplaceNode(AdmitNode Admit, IReadOnlyList<JobStep> Steps) : ClusterCommand
@@ -395,16 +408,15 @@ internal sealed record ReplaceNode(AdmitNode Admit, IReadOnlyList<JobStep> Steps
     public static string NameOf(uint old) => $"replaced-{old}";
 }
 
-/// <summary>Adds a login. Requires <see cref="ClusterRules.LoginsLevel"/>.</summary>
+/// <summary>Adds a login.</summary>
 internal sealed record AddLogin(LoginRecord Login) : ClusterCommand;
 
-/// <summary>Revokes a login. Requires <see cref="ClusterRules.LoginsLevel"/>.</summary>
+/// <summary>Revokes a login.</summary>
 internal sealed record RevokeLogin(string Login) : ClusterCommand;
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
 [JsonSerializable(typeof(ClusterCommand))]
-[JsonSerializable(typeof(CommandSubject))]
 [JsonSerializable(typeof(CommandAnswer))]
 [JsonSerializable(typeof(ClusterState))]
 [JsonSerializable(typeof(SavedState))]

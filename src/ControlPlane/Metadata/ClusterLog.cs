@@ -39,10 +39,10 @@ internal sealed class ClusterLog(NewestState newest, ClusterState? first = null)
     {
         ReadOnlyMemory<byte> bytes = command.IsSingleSegment ? command.First : command.ToArray();
         int level = CommandLevels.NamedBy(bytes);
-        if (level > ClusterRules.SteeringLevel)
+        if (level > _level)
         {
-            // Even if it changes nothing: programs since that level cannot replay a log that holds it.
-            _level = Math.Max(_level, level);
+            // Even if it changes nothing: a program of a lower level cannot replay a log that holds it.
+            _level = level;
             Show();
         }
 

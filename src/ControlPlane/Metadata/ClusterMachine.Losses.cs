@@ -95,6 +95,7 @@ internal static partial class ClusterMachine
 
         after = WithJob(after, new JobRecord(old.Name, ReplaceNode.TitleOf(old.Name), steps)
         {
+            StoredKind = replace.Level < Level19 ? null : JobKind.NodeReplacement,
             BeganAtMs = admit.NowMs, Result = $"node {old.Name} has taken the place of the lost node",
         });
         return admitted with

@@ -75,12 +75,17 @@ internal static partial class ClusterMachine
             return NoPoint(state, standby);
         }
 
-        return Change.To(WithStandby(state, standby, standby with
+        bool hasTrouble = change is { Trouble: not null } or { Problem: not null };
+        StandbyRecord changed = !hasTrouble ? standby : standby with
+        {
+            StoredTrouble = change.Trouble,
+            Problem = change.Problem is { } text ? ScheduleRules.Fitted(text) : null,
+        };
+        return Change.To(WithStandby(state, standby, changed with
         {
             Policy = change.Policy ?? standby.Policy,
             Access = change.Access ?? standby.Access,
-            IsSwitching = change.Problem is null && (change.Switches || standby.IsSwitching),
-            Problem = change.Problem is { } text ? ScheduleRules.Fitted(text) : standby.Problem,
+            IsSwitching = !hasTrouble && (change.Switches || standby.IsSwitching),
         }));
     }
 
@@ -99,7 +104,8 @@ internal static partial class ClusterMachine
         (!standby.IsReceiving || ClusterRules.ProblemOfName(end.Point?.Name) is not null ||
             end.Common?.Count != standby.Members.Count ? Change.Not(CommandStatus.Invalid, "invalid point")
         : WithMembers(
-            state, standby, standby with { IsReceiving = false, Point = end.Point, Problem = null },
+            state, standby,
+            standby with { IsReceiving = false, Point = end.Point, StoredTrouble = null, Problem = null },
             (_, _) => null, (volume, index) => volume with { Common = end.Common[index] }));
 
     private static Change Apply(ClusterState state, PromoteStandby promote)
@@ -167,7 +173,9 @@ internal static partial class ClusterMachine
 
         if (volume.Role == SiteRole.Demoted && volume.Successor != successor)
         {
-            return Change.Not(CommandStatus.Refused, StandbyRules.DemotedFor(volume.Name, volume.Successor));
+            return Change.Not(
+                CommandStatus.Refused, StandbyRules.DemotedFor(volume.Name, volume.Successor),
+                Reasons.Demoted);
         }
 
         return To(state, volume with { Role = SiteRole.Demoted, Successor = successor });

@@ -1,4 +1,3 @@
-using System.Text.Json;
 using Ublk.ControlPlane.Metadata.Nvme;
 
 namespace Ublk.ControlPlane.Metadata;
@@ -9,75 +8,26 @@ namespace Ublk.ControlPlane.Metadata;
 /// </summary>
 internal static partial class ClusterMachine
 {
+    // Since this level, commands have the effects that check it. Stored commands are replayed as they were.
+    private const int Level19 = 19;
+
     /// <summary>
     /// Returns the state after a command, and the reply. A failed command returns the same state.
     /// </summary>
     /// <param name="state">The state before.</param>
     public static (ClusterState State, CommandAnswer Answer) Apply(ClusterState state, ClusterCommand command)
     {
+        // Before that level, the leader has compared the ID instead.
+        if (command.Level >= Level19 && RefusalOfNamesake(state, command) is { } refusal)
+        {
+            return (state, refusal);
+        }
+
         Change change = state.Cluster.Length == 0 && command is not MakeCluster
-            ? Change.Not(CommandStatus.Refused, "there is no cluster yet")
-            : command switch
-            {
-                MakeCluster make => Apply(state, make),
-                AddToken add => Apply(state, add),
-                RevokeToken revoke => Apply(state, revoke),
-                AdmitNode admit => Apply(state, admit),
-                ChangeNode node => Apply(state, node),
-                BeginMaintenance begin => Apply(state, begin),
-                EndMaintenance end => Apply(state, end),
-                CreateVolume create => Apply(state, create),
-                ChangeVolume volume => Apply(state, volume),
-                DeleteVolume delete => Apply(state, delete),
-                AttachVolume attach => Apply(state, attach),
-                DetachVolume detach => Apply(state, detach),
-                ReleaseVolume release => Apply(state, release),
-                FailOverVolumes many => Apply(state, many),
-                ShareVolume share => Apply(state, share),
-                UnshareVolume unshare => Apply(state, unshare),
-                RecordNvmeMachine record => Apply(state, record),
-                WantTurn want => Apply(state, want),
-                PassTurn pass => Apply(state, pass),
-                AddReplica add => Apply(state, add),
-                DropReplica drop => Apply(state, drop),
-                Configure configure => Apply(state, configure),
-                ConfirmConfiguration confirm => Apply(state, confirm),
-                ExcludeReplicas exclude => Apply(state, exclude),
-                UnlatchVolume unlatch => Apply(state, unlatch),
-                SkipRevisions skip => Apply(state, skip),
-                ReplaceAuthority replace => Apply(state, replace),
-                ChangeCluster cluster => Apply(state, cluster),
-                BeginJob begin => Apply(state, begin),
-                EndJobStep end => Apply(state, end),
-                AcceptLoss loss => Apply(state, loss),
-                ReplaceNode replace => Apply(state, replace),
-                AddAccess add => Apply(state, add),
-                RevokeAccess revoke => Apply(state, revoke),
-                AddLogin add => Apply(state, add),
-                RevokeLogin revoke => Apply(state, revoke),
-                ScheduleSnapshots set => Apply(state, set),
-                ScheduleBackups set => Apply(state, set),
-                RecordBackup record => Apply(state, record),
-                EndFilling end => Apply(state, end),
-                SetPolicies set => Apply(state, set),
-                RenameVolume rename => Apply(state, rename),
-                SetDisks set => Apply(state, set),
-                RecordSnapshots record => Apply(state, record),
-                ReportCopies report => Apply(state, report),
-                DeleteSnapshot delete => Apply(state, delete),
-                BeginRollback begin => Apply(state, begin),
-                EndRestore end => Apply(state, end),
-                RecordRestore record => Apply(state, record),
-                ReportDamage report => Apply(state, report),
-                SetSchedule set => Apply(state, set),
-                MoveBackups move => Apply(state, move),
-                PauseVolumes pause => Apply(state, pause),
-                ResolveVolumes resolve => Apply(state, resolve),
-                _ => ApplyToService(state, command),
-            };
+            ? Change.Not(CommandStatus.Refused, "there is no cluster yet") : ChangeOf(state, command);
         ClusterState after = change.State is not { } changed ? state : changed with
         {
-            Revision = changed.Revision + 1, Level = Math.Max(changed.Level, CommandLevels.Of(command)),
+            Revision = changed.Revision + 1, Level = Math.Max(changed.Level, command.Level),
         };
         return (after, change.Answer with { Revision = after.Revision });
     }
@@ -88,21 +38,87 @@ internal static partial class ClusterMachine
     public static (ClusterState State, CommandAnswer Answer) Apply(
         ClusterState state, ReadOnlySpan<byte> command)
     {
-        ClusterCommand? read;
-        try
-        {
-            read = JsonSerializer.Deserialize(command, MetadataJson.Default.ClusterCommand);
-        }
-        catch (Exception failure) when (failure is JsonException or NotSupportedException)
-        {
-            read = null;
-        }
-
-        return read is not null ? Apply(state, read) : (state, new CommandAnswer
+        return ClusterCommand.Decode(command) is { } read ? Apply(state, read) : (state, new CommandAnswer
         {
             Status = CommandStatus.Invalid, Problem = "not a command", Revision = state.Revision,
         });
     }
+
+    /// <summary>Refuses a command for a volume that was deleted or renamed; null for any other.</summary>
+    public static CommandAnswer? RefusalOfNamesake(ClusterState state, ClusterCommand command)
+    {
+        if (command is not INamesVolume { Volume: { } name } || command.VolumeId is not { } id ||
+            state.Volume(name)?.Id == id)
+        {
+            return null;
+        }
+
+        return new CommandAnswer
+        {
+            Status = CommandStatus.NotFound, Problem = $"volume {name} was deleted meanwhile",
+            Revision = state.Revision,
+        };
+    }
+
+    private static Change ChangeOf(ClusterState state, ClusterCommand command) => command switch
+    {
+        MakeCluster make => Apply(state, make),
+        RaiseLevel raise => raise.Level > state.Level ? Change.To(state) : Change.Nothing,
+        AddToken add => Apply(state, add),
+        RevokeToken revoke => Apply(state, revoke),
+        AdmitNode admit => Apply(state, admit),
+        ChangeNode node => Apply(state, node),
+        BeginMaintenance begin => Apply(state, begin),
+        EndMaintenance end => Apply(state, end),
+        CreateVolume create => Apply(state, create),
+        ChangeVolume volume => Apply(state, volume),
+        DeleteVolume delete => Apply(state, delete),
+        AttachVolume attach => Apply(state, attach),
+        DetachVolume detach => Apply(state, detach),
+        ReleaseVolume release => Apply(state, release),
+        FailOverVolumes many => Apply(state, many),
+        ShareVolume share => Apply(state, share),
+        UnshareVolume unshare => Apply(state, unshare),
+        RecordNvmeMachine record => Apply(state, record),
+        WantTurn want => Apply(state, want),
+        PassTurn pass => Apply(state, pass),
+        AddReplica add => Apply(state, add),
+        DropReplica drop => Apply(state, drop),
+        Configure configure => Apply(state, configure),
+        ConfirmConfiguration confirm => Apply(state, confirm),
+        ExcludeReplicas exclude => Apply(state, exclude),
+        UnlatchVolume unlatch => Apply(state, unlatch),
+        SkipRevisions skip => Apply(state, skip),
+        ReplaceAuthority replace => Apply(state, replace),
+        ChangeCluster cluster => Apply(state, cluster),
+        BeginJob begin => Apply(state, begin),
+        EndJobStep end => Apply(state, end),
+        AcceptLoss loss => Apply(state, loss),
+        ReplaceNode replace => Apply(state, replace),
+        AddAccess add => Apply(state, add),
+        RevokeAccess revoke => Apply(state, revoke),
+        AddLogin add => Apply(state, add),
+        RevokeLogin revoke => Apply(state, revoke),
+        ScheduleSnapshots set => Apply(state, set),
+        ScheduleBackups set => Apply(state, set),
+        RecordBackup record => Apply(state, record),
+        EndFilling end => Apply(state, end),
+        SetPolicies set => Apply(state, set),
+        RenameVolume rename => Apply(state, rename),
+        SetDisks set => Apply(state, set),
+        RecordSnapshots record => Apply(state, record),
+        ReportCopies report => Apply(state, report),
+        DeleteSnapshot delete => Apply(state, delete),
+        BeginRollback begin => Apply(state, begin),
+        EndRestore end => Apply(state, end),
+        RecordRestore record => Apply(state, record),
+        ReportDamage report => Apply(state, report),
+        SetSchedule set => Apply(state, set),
+        MoveBackups move => Apply(state, move),
+        PauseVolumes pause => Apply(state, pause),
+        ResolveVolumes resolve => Apply(state, resolve),
+        _ => ApplyToService(state, command),
+    };
 
     private static Change Apply(ClusterState state, MakeCluster make)
     {
@@ -275,12 +291,26 @@ internal static partial class ClusterMachine
 
         if (skip.Above - state.Revision <= SkipRevisions.Farthest)
         {
-            return Change.To(Latched(state with { Revision = skip.Above }));
+            state = Latched(state with { Revision = skip.Above });
+            return Change.To(skip.Level < Level19 ? state : WithSkippedReplicas(state));
         }
 
         return Change.Not(CommandStatus.Invalid,
             $"revisions above {skip.Above} are too far from the current revision {state.Revision}");
     }
+
+    private static ClusterState WithSkippedReplicas(ClusterState state) => state with
+    {
+        Volumes =
+        [
+            .. state.Volumes.Select(volume => volume with
+            {
+                LastReplica = volume.LastReplica + SkipRevisions.ReplicaNumbers,
+                SkippedReplicas = [.. volume.SkippedReplicas ?? [], volume.LastReplica],
+                Version = state.Revision + 1,
+            }),
+        ],
+    };
 
     private static Change Admit(ClusterState state, NodeSpecification node, bool forgetsRemoved = false)
     {

@@ -7,15 +7,17 @@ namespace Ublk.ControlPlane.Metadata;
 /// <content>Operations that run on the leader, which may be this node or another.</content>
 internal sealed partial class ClusterMetadata
 {
-    public async Task<CommandAnswer> ExecuteAsync(
-        ClusterCommand command, CancellationToken cancellationToken = default)
-    {
-        if (await RefusalOfAsync(command, cancellationToken) is { } refusal)
-        {
-            return refusal;
-        }
+    public Task<CommandAnswer> ExecuteAsync(
+        ClusterCommand command, CancellationToken cancellationToken = default) => _gate.PassAsync(
+        command, passed => ExecutePassedAsync(passed, cancellationToken), cancellationToken);
 
-        byte[] bytes = CommandLevels.Encode(command);
+    public Task<CommandAnswer> ExecuteHereAsync(
+        ClusterCommand command, CancellationToken cancellationToken = default) => _gate.PassAsync(
+        command, passed => ProposeHereAsync(passed.Encode(), cancellationToken), cancellationToken);
+
+    private async Task<CommandAnswer> ExecutePassedAsync(
+        ClusterCommand command, CancellationToken cancellationToken)
+    {
         ulong seen = State.Revision;
         if (IsVoter && Leader is null && FreshWay() is null)
         {
@@ -23,7 +25,7 @@ internal sealed partial class ClusterMetadata
             _ = await FindLeaderAsync(cancellationToken);
         }
 
-        (CommandAnswer answer, Way leader) = await SendAsync(command, bytes, cancellationToken);
+        (CommandAnswer answer, Way leader) = await SendAsync(command, cancellationToken);
         ulong revision = answer.Revision >= seen ? answer.Revision
             : await RaiseAsync(seen, answer.Revision, cancellationToken);
         if (!await ShownAsync(revision, leader, cancellationToken))
@@ -49,7 +51,7 @@ internal sealed partial class ClusterMetadata
                 $"received it; it has revision {State.Revision}");
     }
 
-    /// <summary>Carries out a command whose proposer has checked its level.</summary>
+    /// <summary>Carries out a command that has passed the gate of its proposer.</summary>
     /// <param name="command">JSON of the command.</param>
     /// <param name="cancellationToken">Ends the wait; it may be carried out nevertheless.</param>
     /// <exception cref="MetadataException">Any kind; for example, this node is not the leader.</exception>
@@ -67,18 +69,18 @@ internal sealed partial class ClusterMetadata
 
         if (CommandLevels.NamedBy(command) is > ClusterRules.Level and int level)
         {
-            return Refusal(CommandLevels.TooOld("the metadata leader", level));
-        }
-
-        if (CommandSubject.Of(command.Span) is { VolumeId: { } id, Volume: { } name, Version: null } &&
-            await NewestHereAsync(cancellationToken) is var state &&
-            state.Volume(name)?.Id != id)
-        {
             return new CommandAnswer
             {
-                Status = CommandStatus.NotFound, Revision = state.Revision,
-                Problem = $"volume {name} was deleted meanwhile",
+                Status = CommandStatus.Refused, Revision = State.Revision,
+                Problem = CommandLevels.TooOld("the metadata leader", level),
             };
+        }
+
+        // Voters of release 0.5 do not compare the volume's ID.
+        if (ClusterCommand.Decode(command.Span) is { VolumeId: not null, Level: < ClusterRules.Level } read &&
+            ClusterMachine.RefusalOfNamesake(await NewestHereAsync(cancellationToken), read) is { } refusal)
+        {
+            return refusal;
         }
 
         byte[] answer = await AtLogAsync(
@@ -210,8 +212,7 @@ internal sealed partial class ClusterMetadata
     private async Task<ulong> RaiseAsync(ulong seen, ulong found, CancellationToken cancellationToken)
     {
         _logger.WentBack(seen, found);
-        byte[] skip = JsonSerializer.SerializeToUtf8Bytes(
-            new SkipRevisions(seen), MetadataJson.Default.ClusterCommand);
+        byte[] skip = CommandLevels.At(State.Level, new SkipRevisions(seen)).Encode();
         (CommandAnswer answer, _) = await AskLeaderAsync(
             way => ProposeAsync(way, skip, cancellationToken), mayRepeat: true, cancellationToken);
         return answer.Revision;
@@ -220,8 +221,9 @@ internal sealed partial class ClusterMetadata
     // An unknown outcome could leave a volume recorded on a node that does not serve it. These commands may
     // be applied twice, so the next leader is asked too; a failover may not, because it is counted.
     private async Task<(CommandAnswer, Way)> SendAsync(
-        ClusterCommand command, byte[] bytes, CancellationToken cancellationToken)
+        ClusterCommand command, CancellationToken cancellationToken)
     {
+        byte[] bytes = command.Encode();
         Task<(CommandAnswer, Way)> AskAsync() => AskLeaderAsync(
             way => ProposeAsync(way, bytes, cancellationToken), mayRepeat: false, cancellationToken);
         try

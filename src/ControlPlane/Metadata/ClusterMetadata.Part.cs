@@ -136,7 +136,6 @@ internal sealed partial class ClusterMetadata
                     .Select(NodePorts.Log)],
                 Tls = _options.Tls,
                 MaySpeak = _options.MaySpeak,
-                MayOlderSpeak = MayTakePartAsync,
                 RouteTo = voter => _options.Addresses?.RouteTo(voter) ?? new VoterRoute(voter, null),
                 Time = _time,
             },

@@ -45,11 +45,7 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
         _kept = files.ReadViewIfSound() ?? options.Fetched;
         _newest = new NewestState(_kept?.State ?? ClusterState.Empty, Reach);
         _heard = new Heard(_kept?.Voters ?? [], null);
-        Levels = new LevelQuery(
-            this,
-            async (node, ended) =>
-                node == Address ? ClusterRules.Level : (await ViewOfAsync(node, 0, ended)).Level,
-            options.Addresses, _time);
+        _gate = new LevelGate(this, options.Addresses, AskLevelAsync);
         Reach(State.Level);
     }
 
@@ -114,6 +110,7 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
         var metadata = new ClusterMetadata(options, peers, files);
         try
         {
+            await metadata.RequireNoOutdatedAsync(cancellationToken);
             await metadata.BeginOrSuspendAsync(cancellationToken);
             metadata.Run(metadata.RetryLogAsync);
             metadata.Run(metadata.WriteBehindAsync);
@@ -265,8 +262,6 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
             var view = new MetadataView(State, Voters, null);
             _options.KeepLevel?.Invoke(view.State.Level);
             bool isKept = _kept is { } kept && kept.State.Revision == view.State.Revision &&
-                kept.State.Level == view.State.Level && kept.State.Logins.Count == view.State.Logins.Count &&
-                kept.State.Accesses.Count == view.State.Accesses.Count &&
                 kept.Voters.SequenceEqual(view.Voters, StringComparer.Ordinal);
             if (!isKept && view.State.Cluster.Length + view.Voters.Count > 0)
             {

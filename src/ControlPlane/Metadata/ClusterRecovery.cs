@@ -1,5 +1,4 @@
 using System.Net;
-using System.Text.Json;
 using Ublk.Common;
 using Ublk.ControlPlane.Raft;
 using Ublk.Uring;
@@ -72,8 +71,6 @@ internal static class ClusterRecovery
             "'qublk status', and repeat its command if it is still needed";
         IEnumerable<ClusterCommand> ends = state.Jobs.SelectMany(job => job.Steps.Select(
             (_, at) => new EndJobStep(job.Id, job.Ended + at, Result, (int)ExitCode.Failure)));
-
-        // Without such volumes, the cluster's level stays as it is.
         string[] volumes = [.. state.Volumes.Where(PauseRules.MayBeOverwritten).Select(volume => volume.Id)];
         return volumes is [] ? ends : ends.Append(new PauseVolumes(volumes));
     }
@@ -100,7 +97,8 @@ internal static class ClusterRecovery
             await SkipAsync(log, machine, time, cancellationToken);
             foreach (ClusterCommand stop in StopsOf(machine.State))
             {
-                _ = await log.ProposeAsync(CommandLevels.Encode(stop), cancellationToken);
+                _ = await log.ProposeAsync(
+                    CommandLevels.At(machine.State.Level, stop).Encode(), cancellationToken);
             }
         }
 
@@ -163,8 +161,7 @@ internal static class ClusterRecovery
         // Once this node leads, the whole log gets applied.
         await log.BarrierAsync(cancellationToken);
         ulong above = machine.State.Revision + SkipRevisions.Farthest;
-        byte[] skip = JsonSerializer.SerializeToUtf8Bytes(
-            new SkipRevisions(above), MetadataJson.Default.ClusterCommand);
+        byte[] skip = CommandLevels.At(machine.State.Level, new SkipRevisions(above)).Encode();
         _ = await log.ProposeAsync(skip, cancellationToken);
         if (machine.State.Cluster.Length > 0 && machine.State.Revision <= above)
         {

@@ -26,67 +26,14 @@ internal static class ClusterRules
     /// <summary>Maximum number of nodes that one token admits.</summary>
     public const int MaxTokenUses = 1000;
 
-    /// <summary>
-    /// The highest command level that this release supports (<see cref="ClusterState.Level"/>).
-    /// </summary>
-    public const int Level = PauseLevel;
+    /// <summary>The level of this release (<see cref="ClusterState.Level"/>).</summary>
+    public const int Level = 19;
 
-    /// <summary>Level of <see cref="ReplaceAuthority"/>; older kinds have 0.</summary>
-    public const int AuthorityLevel = 1;
+    /// <summary>The level of the previous release, which is the oldest that runs beside this one.</summary>
+    public const int PreviousLevel = 18;
 
-    /// <summary>Level of <see cref="ChangeCluster"/>.</summary>
-    public const int SettingsLevel = 2;
-
-    /// <summary>Level of <see cref="AttachVolume.SecureNbd"/>.</summary>
-    public const int SecureNbdLevel = 3;
-
-    /// <summary>Level of jobs, <see cref="AcceptLoss"/>, replaced nodes and changed addresses.</summary>
-    public const int JobsLevel = 4;
-
-    /// <summary>Level of <see cref="AddLogin"/> and <see cref="RevokeLogin"/>.</summary>
-    public const int LoginsLevel = 5;
-
-    /// <summary>Level of remote access, maintenance of nodes, and volumes shared for a migration.</summary>
-    public const int SteeringLevel = 6;
-
-    /// <summary>Level of schedules, the results of backups, and volumes filled from a source.</summary>
-    public const int BackupsLevel = 7;
-
-    /// <summary>Level of witnesses, and of volumes that go on without some of their replicas.</summary>
-    public const int WitnessLevel = 8;
-
-    /// <summary>Level of <see cref="VolumePolicies"/>, disks, renaming and read-only use.</summary>
-    public const int PoliciesLevel = 9;
-
-    /// <summary>Level of replicated snapshots, rollbacks, clones and named schedules.</summary>
-    public const int SnapshotsLevel = 10;
-
-    /// <summary>Level of <see cref="FailoverPolicy.Release"/>.</summary>
-    public const int ReleaseLevel = 11;
-
-    /// <summary>Level of <see cref="AttachVolume.VhostUser"/>.</summary>
-    public const int VhostUserLevel = 12;
-
-    /// <summary>Level of standbys, their accesses, and demoted volumes.</summary>
-    public const int StandbyLevel = 13;
-
-    /// <summary>Level of stored findings, and of the other records that keep data from being lost.</summary>
-    public const int SafeguardsLevel = 14;
-
-    /// <summary>Level of <see cref="FailOverVolumes"/>, and of heartbeats that omit volumes.</summary>
-    public const int ScaleLevel = 15;
-
-    /// <summary>Level of <see cref="ReplaceNode.InheritsDisks"/> and <see cref="SetDisks.Moved"/>.</summary>
-    public const int AdoptionLevel = 16;
-
-    /// <summary>Level of <see cref="VolumeRecord.HasHashedSerial"/>.</summary>
-    public const int SerialsLevel = AdoptionLevel;
-
-    /// <summary>Level of <see cref="AttachVolume.Nvme"/>.</summary>
-    public const int NvmeLevel = 17;
-
-    /// <summary>Level of the pause of volumes after a recovery, and of all else that 0.5 has added.</summary>
-    public const int PauseLevel = 18;
+    /// <summary>The release that has <see cref="PreviousLevel"/>.</summary>
+    public const string PreviousRelease = "0.5";
 
     /// <summary>Maximum number of logins at once.</summary>
     public const int MaxLogins = 1000;
@@ -129,12 +76,9 @@ internal static class ClusterRules
 
     /// <summary>The same for a snapshot, whose name may also begin with a digit, as a date does.</summary>
     public static string? ProblemOfSnapshotName(string? name) =>
-        ProblemOfName(BeginsWithDigit(name) ? $"a{name![1..]}" : name) is null ? null
+        ProblemOfName(name is [>= '0' and <= '9', .. var rest] ? $"a{rest}" : name) is null ? null
             : $"'{name}' is not a valid name: use 1 to {MaxNameLength} lowercase letters, digits, '-' and " +
             "'.', beginning with a letter or digit";
-
-    /// <summary>Such a snapshot needs <see cref="PauseLevel"/>, because older programs refuse it.</summary>
-    public static bool BeginsWithDigit(string? name) => name is [>= '0' and <= '9', ..];
 
     /// <summary>Why an address is malformed; null if it is well-formed.</summary>
     public static string? ProblemOfAddress(string? address)

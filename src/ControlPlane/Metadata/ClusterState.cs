@@ -175,8 +175,8 @@ internal sealed record ClusterState
     public ulong Revision { get; init; }
 
     /// <summary>
-    /// The highest command level used in the log. A release that does not know a command skips it and its
-    /// state diverges, so it must not be a voter.
+    /// The highest level that a command has named. No program of a lower level runs in the cluster. Each
+    /// release has one level, to which <see cref="RaiseLevel"/> leads.
     /// </summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public int Level { get; init; }

@@ -1,9 +1,6 @@
 namespace Ublk.ControlPlane.Metadata;
 
-/// <summary>
-/// Damage that a scrub, a snapshot or a read has found. It lasts until a scrub finds none. Requires
-/// <see cref="ClusterRules.SafeguardsLevel"/>, as does the command of this file.
-/// </summary>
+/// <summary>Damage that a scrub, a snapshot or a read has found. It lasts until a scrub finds none.</summary>
 /// <param name="Replica">The replica with the wrong data; null if nobody knows which one it is.</param>
 /// <param name="Text">What was found, as a clause.</param>
 /// <param name="Snapshot">The ID of the snapshot whose copy is damaged; null for the replica's image.</param>

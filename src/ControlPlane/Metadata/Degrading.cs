@@ -21,7 +21,8 @@ internal enum DegradePolicy
 /// <param name="Configuration">The expected number of the configuration.</param>
 /// <param name="Survivors">The replicas that go on.</param>
 internal sealed record ExcludeReplicas(
-    string Volume, ulong Epoch, ulong Configuration, IReadOnlyList<uint> Survivors) : ClusterCommand;
+    string Volume, ulong Epoch, ulong Configuration, IReadOnlyList<uint> Survivors)
+    : ClusterCommand, INamesVolume;
 
 /// <summary>
 /// Ends <see cref="VolumeRecord.IsLatched"/>: all wanted replicas follow the writer in this configuration.

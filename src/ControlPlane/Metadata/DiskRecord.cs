@@ -28,7 +28,7 @@ internal sealed record DiskRecord(string Name, string? Path)
     /// <summary>Results of its check when it was added.</summary>
     public string? Findings { get; init; }
 
-    /// <summary>A disk's name as a replica stores it, so that older programs know the first.</summary>
+    /// <summary>A disk's name as a replica stores it: null for the first.</summary>
     public static string? ToStore(string? name) => name == FirstName ? null : name;
 
     /// <summary>Whether a disk's class is the one that a volume wants; null wants any.</summary>
@@ -50,7 +50,7 @@ internal sealed record DiskRecord(string Name, string? Path)
     }
 }
 
-/// <summary>Replaces a node's disks. Requires <see cref="ClusterRules.PoliciesLevel"/>.</summary>
+/// <summary>Replaces a node's disks.</summary>
 /// <param name="Version">The expected version of the node's record.</param>
 internal sealed record SetDisks(uint Node, ulong Version, IReadOnlyList<DiskRecord> Disks) : ClusterCommand
 {

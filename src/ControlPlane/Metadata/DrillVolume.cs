@@ -5,8 +5,7 @@ namespace Ublk.ControlPlane.Metadata;
 
 /// <summary>
 /// The volume that a drill makes for itself. Its fixed name is the cluster's lock on drills. Its ID has a
-/// fixed prefix, so an operator's volume of the same name is never taken for it, and older nodes need no new
-/// metadata command.
+/// fixed prefix, so an operator's volume of the same name is never taken for it.
 /// </summary>
 internal static class DrillVolume
 {

@@ -16,7 +16,7 @@ internal sealed record ReleaseRecord(uint Node, long AtMs);
 /// <summary>Detaches a volume from a silent node. Its next writer fences the old one.</summary>
 /// <param name="Epoch">That of the attachment; a node that has returned meanwhile has another.</param>
 /// <param name="NowMs">Unix time in milliseconds.</param>
-internal sealed record ReleaseVolume(string Volume, ulong Epoch, long NowMs) : ClusterCommand;
+internal sealed record ReleaseVolume(string Volume, ulong Epoch, long NowMs) : ClusterCommand, INamesVolume;
 
 /// <summary>
 /// Several failovers in one entry of the log. Each is carried out or refused as if it came alone, and gets a

@@ -48,13 +48,9 @@ internal interface INodeMetadata : IClusterMetadata
     /// <summary>Null while this voter's log runs, and on a node that is no voter.</summary>
     LogFault? LogFault { get; }
 
-    LevelQuery Levels { get; }
-
+    /// <summary>Like <see cref="IClusterMetadata.ExecuteAsync"/>, but only if this node leads.</summary>
     Task<CommandAnswer> ExecuteHereAsync(
         ClusterCommand command, CancellationToken cancellationToken = default);
-
-    Task<CommandAnswer> ProposeHereAsync(
-        ReadOnlyMemory<byte> command, CancellationToken cancellationToken = default);
 
     Task<ulong> BarrierHereAsync(CancellationToken cancellationToken = default);
 
@@ -99,9 +95,7 @@ internal sealed class MetadataException(MetadataError error, string message, Exc
 /// <param name="Leader">The leader's address; null while no leader is known.</param>
 internal sealed record MetadataView(ClusterState State, IReadOnlyList<string> Voters, string? Leader)
 {
-    /// <summary>
-    /// The highest command level that the sender supports (<see cref="ClusterState.Level"/>).
-    /// </summary>
+    /// <summary>The level of the sender's program (<see cref="ClusterState.Level"/>).</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public int Level { get; init; }
 }
@@ -122,9 +116,7 @@ internal interface IMetadataPeers
     Task<CommandAnswer> ProposeAsync(
         string address, ReadOnlyMemory<byte> command, bool isRelayed, CancellationToken cancellationToken);
 
-    /// <summary>
-    /// What a node knows, as soon as that is newer than a revision, or after some seconds.
-    /// </summary>
+    /// <summary>What a node knows, as soon as that is newer than a revision, or after some seconds.</summary>
     /// <param name="revision">0 for an answer at once.</param>
     /// <param name="known">The state to which the reply may give changes; null for the whole state.</param>
     Task<ViewReply> WatchAsync(

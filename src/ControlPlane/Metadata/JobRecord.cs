@@ -24,6 +24,7 @@ internal enum JobStepKind
 }
 
 /// <summary>Why a job was begun. The cluster itself begins those from <see cref="CatchUp"/> on.</summary>
+[JsonConverter(typeof(JsonStringEnumConverter<JobKind>))]
 internal enum JobKind
 {
     /// <summary>Adds or removes a replica.</summary>
@@ -60,27 +61,21 @@ internal sealed record JobStep(JobStepKind Kind, string Volume)
     /// <summary>The disk of that node which gets the replica; null to choose one.</summary>
     public string? Disk { get; init; }
 
-    /// <summary>The restore that it is for. An older voter may forget it.</summary>
+    /// <summary>The restore that it is for.</summary>
     public RestoreRecord? Restore { get; init; }
 
     /// <summary>The new write quorum; 0 for a majority, or unchanged for a replacement.</summary>
     public int WriteQuorum { get; init; }
 
-    /// <summary>
-    /// Whether the operator has given up the snapshots of the replica that leaves. It needs no level: if an
-    /// older voter forgets it, the snapshots stay.
-    /// </summary>
+    /// <summary>Whether the operator has given up the snapshots of the replica that leaves.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool DropsSnapshots { get; init; }
 
-    /// <summary>
-    /// Whether the leaving replica was out of order when the job began. It needs no level: if an older voter
-    /// forgets it, the replica keeps its vote for longer.
-    /// </summary>
+    /// <summary>Whether the leaving replica was out of order when the job began.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsLeavingLost { get; init; }
 
-    /// <summary>The number of replicas that a removal is to leave; null from an older release.</summary>
+    /// <summary>The number of replicas that a removal is to leave; null in a job of 0.3 or older.</summary>
     public int? Remaining { get; init; }
 
     /// <summary>The attachment that moves.</summary>
@@ -117,37 +112,33 @@ internal sealed record JobStep(JobStepKind Kind, string Volume)
 
 /// <summary>Accepted work. The metadata leader carries it out, whichever node that is.</summary>
 /// <param name="Subject">The volume or node that it is about.</param>
-/// <param name="Title">Its first words store its kind; see <see cref="ReleasedTexts"/>.</param>
+/// <param name="Title">Below level 19, it also stores the kind; see <see cref="ReleasedTexts"/>.</param>
 internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<JobStep> Steps)
 {
-    /// <summary>Begins the title of <see cref="CatchUp"/>.</summary>
-    public const string CatchUpTitle = "catch-up of volume ";
-
-    /// <summary>Begins the title of a job that keeps a volume as its policies say.</summary>
-    public const string UpkeepTitle = "automatic ";
-
-    /// <summary>Begins the title of a scheduled scrub.</summary>
-    public const string ScrubTitle = UpkeepTitle + "scrub of volume ";
-
-    public const string NodeDrainTitle = "drain of node ", DiskDrainTitle = "drain of disk ";
-    public const string MaintenanceTitle = "maintenance of node ", BalanceTitle = "balance of the nodes";
-    public const string ReplacementTitle = "replacement of replica ";
+    public const string NodeDrainTitle = "drain of node ";
 
     /// <summary>Begins the result of a job that an operator has cancelled.</summary>
     public const string Cancelled = "cancelled";
 
     public ulong Id { get; init; }
 
+    /// <summary>Null if it began below level 19.</summary>
+    [JsonPropertyName("kind")]
+    public JobKind? StoredKind { get; init; }
+
+    [JsonPropertyName("replica")]
+    public uint? StoredReplica { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool WasCancelled { get; init; }
+
     /// <summary>Unix time in milliseconds.</summary>
     public long BeganAtMs { get; init; }
 
-    /// <summary>When its latest step ended, in the same way; null if an older release has had it.</summary>
+    /// <summary>When its latest step ended, in the same way; null in a job of 0.4 or older.</summary>
     public long? EndedAtMs { get; init; }
 
-    /// <summary>
-    /// Whether it succeeds only if nothing would stop without its node. It needs no level, which would keep
-    /// an upgrade from using maintenance: if an older voter forgets it, only the first check is made.
-    /// </summary>
+    /// <summary>Whether it succeeds only if nothing would stop without its node.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool ChecksStop { get; init; }
 
@@ -164,7 +155,17 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
     public bool IsRunning => Steps.Count > 0;
 
     [JsonIgnore]
-    public JobKind Kind => ReleasedTexts.KindOfJob(Title);
+    public JobKind Kind => StoredKind ?? ReleasedTexts.KindOfJob(Title);
+
+    /// <summary>The replica that it removes or replaces; null if it is not about one.</summary>
+    [JsonIgnore]
+    public uint? Replica => StoredKind is null ? ReleasedTexts.ReplicaOfJob(Title) : StoredReplica;
+
+    /// <summary>The node that it is about; null if its subject is none.</summary>
+    [JsonIgnore]
+    public string? Node =>
+        Kind is JobKind.NodeDrain or JobKind.DiskDrain or JobKind.Maintenance or JobKind.NodeReplacement
+            ? Subject : null;
 
     /// <summary>
     /// Whether no command has begun it, so that it makes way for the deletion of its volume.
@@ -173,7 +174,7 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
     public bool IsUnasked => Kind >= JobKind.CatchUp;
 
     [JsonIgnore]
-    public bool IsCancelled => ReleasedTexts.IsCancellation(Result);
+    public bool IsCancelled => WasCancelled || (StoredKind is null && ReleasedTexts.IsCancellation(Result));
 
     public bool Concerns(VolumeRecord volume) => Steps.Any(step => step.Volume == volume.Id);
 
@@ -189,29 +190,44 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
             _ => null,
         };
 
+    /// <summary>A new job about a node, or about all nodes.</summary>
+    public static JobRecord Of(JobKind kind, string subject, string title, IReadOnlyList<JobStep> steps) =>
+        new(subject, title, steps) { StoredKind = kind };
+
+    /// <summary>A new job with one step for a volume.</summary>
+    /// <param name="what">The words of its title before the volume.</param>
+    public static JobRecord Of(JobKind kind, VolumeRecord volume, string what, JobStep step) =>
+        Of(kind, volume.Name, $"{what} of volume {volume.Name}", [step]) with
+        {
+            StoredReplica = step.Leaving?.Id,
+        };
+
     /// <summary>The job that finishes a volume's interrupted change.</summary>
-    public static JobRecord Finish(VolumeRecord volume) => new(
-        volume.Name, $"unfinished change of volume {volume.Name}",
-        [new JobStep(JobStepKind.FinishChange, volume.Id)]);
+    public static JobRecord Finish(VolumeRecord volume) =>
+        Of(JobKind.UnfinishedChange, volume, "unfinished change", new(JobStepKind.FinishChange, volume.Id));
 
     /// <summary>The job that finishes the restores of some volumes.</summary>
-    public static JobRecord Restore(IReadOnlyList<VolumeRecord> volumes) => new(
-        volumes[0].Name,
-        (volumes[0].Filling is null ? "rollback" : "clone") +
-            $" of {Phrase.And(volumes.Select(one => one.Name))} " +
-            $"{(volumes[0].Filling is null ? "to" : "from")} " +
-            Phrase.And(volumes.Select(one => one.Restore?.Title ?? "a snapshot")),
-        [.. volumes.Select(one => new JobStep(JobStepKind.Restore, one.Id) { Restore = one.Restore })]);
+    public static JobRecord Restore(IReadOnlyList<VolumeRecord> volumes)
+    {
+        string names = Phrase.And(volumes.Select(one => one.Name));
+        string sources = Phrase.And(volumes.Select(one => one.Restore?.Title ?? "a snapshot"));
+        JobStep[] steps =
+            [.. volumes.Select(one => new JobStep(JobStepKind.Restore, one.Id) { Restore = one.Restore })];
+        return volumes[0].Filling is null
+            ? Of(JobKind.Rollback, volumes[0].Name, $"rollback of {names} to {sources}", steps)
+            : Of(JobKind.Clone, volumes[0].Name, $"clone of {names} from {sources}", steps);
+    }
 
     /// <summary>The job that resyncs the stale replicas of a detached volume.</summary>
     public static JobRecord CatchUp(VolumeRecord volume) =>
-        Finish(volume) with { Title = CatchUpTitle + volume.Name };
+        Of(JobKind.CatchUp, volume, "catch-up", new(JobStepKind.FinishChange, volume.Id));
 
     /// <summary>The job after its next step. A failed step does not hold up other volumes.</summary>
     public JobRecord After(EndJobStep end) => this with
     {
-        Steps = [.. Steps.Skip(1)],
-        Ended = Ended + 1,
+        Steps = end.Cancels ? [] : [.. Steps.Skip(1)],
+        Ended = Ended + (end.Cancels ? Steps.Count : 1),
+        WasCancelled = end.Cancels,
         EndedAtMs = end.AtMs,
         Result = ExitCode == 0 && end.ExitCode != 0 ? end.Result : Result ?? end.Result,
         ExitCode = ExitCode == 0 ? end.ExitCode : ExitCode,

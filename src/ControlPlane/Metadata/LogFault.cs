@@ -25,7 +25,7 @@ internal sealed record LogFault(string Problem, bool IsLost)
         (IsLost, hasLeader, voters) switch
         {
             (false, _, _) => $"The daemon keeps trying; check that {data} can be written and has space",
-            (true, true, _) => "A leader of release 0.5 or later gives it a new log; keep its files",
+            (true, true, _) => "The leader gives it a new log; keep its files",
             (true, false, 1) =>
                 $"It is the only voter. Keep its files, stop its daemon, and run: {RecoveryFromCopy(data)}",
             _ => "Keep its files, and start the other voters, whose leader gives it a new log. If most " +

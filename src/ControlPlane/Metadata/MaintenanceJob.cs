@@ -39,7 +39,7 @@ internal static class MaintenanceJob
             .. leaving.Select(
                 one => new JobStep(JobStepKind.StepAside, one.Volume.Id) { Leaving = one.Replica }),
         ];
-        return new JobRecord(node.Name, JobRecord.MaintenanceTitle + node.Name, steps)
+        return JobRecord.Of(JobKind.Maintenance, node.Name, $"maintenance of node {node.Name}", steps) with
         {
             Result = $"node {node.Name} can be stopped; {risk}afterwards, run: " +
                 $"qublk node maintain {node.Name} --end",

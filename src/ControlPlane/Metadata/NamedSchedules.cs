@@ -21,7 +21,7 @@ internal sealed record ScheduleRecord(string Name, IReadOnlyList<string> Volumes
             LabelSelector.Matches(Selector, volume.Policies.Labels));
 }
 
-/// <summary>Sets or clears a named schedule. Requires <see cref="ClusterRules.SnapshotsLevel"/>.</summary>
+/// <summary>Sets or clears a named schedule.</summary>
 /// <param name="Schedule">Null clears it.</param>
 internal sealed record SetSchedule(string Name, bool IsOfBackups, ScheduleRecord? Schedule) : ClusterCommand;
 

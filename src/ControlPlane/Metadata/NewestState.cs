@@ -15,7 +15,7 @@ internal sealed class NewestState(ClusterState first, Action<int>? onLevel = nul
     /// <summary>The state; its revision never falls.</summary>
     public ClusterState State => _state;
 
-    /// <summary>Reports that the cluster has used a command level.</summary>
+    /// <summary>Reports that the cluster has a level.</summary>
     public void Reach(int level) => onLevel?.Invoke(level);
 
     /// <summary>Adopts a state if it is newer and belongs to the same cluster.</summary>
@@ -32,10 +32,7 @@ internal sealed class NewestState(ClusterState first, Action<int>? onLevel = nul
                 return false;
             }
 
-            // An older release drops what it does not know from a state that it stores.
-            bool hasMore = isWhole || state.Level > now.Level || state.Logins.Count > now.Logins.Count ||
-                state.Accesses.Count > now.Accesses.Count;
-            if (state.Revision < now.Revision || (state.Revision == now.Revision && !hasMore))
+            if (state.Revision < now.Revision || (state.Revision == now.Revision && !isWhole))
             {
                 return true;
             }

@@ -17,7 +17,7 @@ internal sealed record NodeLoad(
 
     /// <summary>
     /// The loads of nodes. Replicas are counted in the metadata, because a report omits those that are about
-    /// to be created, and the first release reports no promises at all.
+    /// to be created.
     /// </summary>
     public static IEnumerable<NodeLoad> Of(ClusterState state, IEnumerable<NodeCapacity> rooms)
     {

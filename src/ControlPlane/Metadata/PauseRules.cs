@@ -4,7 +4,7 @@ namespace Ublk.ControlPlane.Metadata;
 
 /// <summary>
 /// Pauses those of some volumes that the cluster would overwrite (<see cref="VolumeRecord.IsPaused"/>), and
-/// ends their attachments. Requires <see cref="ClusterRules.PauseLevel"/>, as does the next command.
+/// ends their attachments.
 /// </summary>
 /// <param name="Volumes">Their IDs.</param>
 internal sealed record PauseVolumes(IReadOnlyList<string> Volumes) : ClusterCommand;

@@ -2,7 +2,7 @@ namespace Ublk.ControlPlane.Metadata;
 
 /// <summary>
 /// The part of a volume's history in which a rollback, a clone or an import has written. A replica that
-/// stopped within it holds a mixture. Requires <see cref="ClusterRules.SafeguardsLevel"/>.
+/// stopped within it holds a mixture.
 /// </summary>
 /// <param name="Epoch">The epoch of its last write.</param>
 /// <param name="Sequence">The sequence of that write.</param>

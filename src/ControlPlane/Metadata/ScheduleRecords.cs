@@ -113,7 +113,7 @@ internal sealed record BackupResultRecord(long AtMs, string Repository)
     /// <summary>Why it failed; null on success.</summary>
     public string? Problem { get; init; }
 
-    /// <summary>The data that the backup holds; null if unknown. Older programs may forget it.</summary>
+    /// <summary>The data that the backup holds; null if unknown.</summary>
     public long? DataBytes { get; init; }
 }
 
@@ -185,21 +185,20 @@ internal enum BackupWork
     Run,
 }
 
-/// <summary>
-/// Sets a volume's snapshot schedule. Requires <see cref="ClusterRules.BackupsLevel"/>, as do the other
-/// commands of this file.
-/// </summary>
+/// <summary>Sets a volume's snapshot schedule.</summary>
 /// <param name="Schedule">The schedule; null for none.</param>
-internal sealed record ScheduleSnapshots(string Volume, SnapshotScheduleRecord? Schedule) : ClusterCommand;
+internal sealed record ScheduleSnapshots(string Volume, SnapshotScheduleRecord? Schedule)
+    : ClusterCommand, INamesVolume;
 
 /// <summary>Sets a volume's backup schedule. A run or trial restore that had failed is due again.</summary>
 /// <param name="Schedule">The schedule; null for none.</param>
-internal sealed record ScheduleBackups(string Volume, BackupScheduleRecord? Schedule) : ClusterCommand;
+internal sealed record ScheduleBackups(string Volume, BackupScheduleRecord? Schedule)
+    : ClusterCommand, INamesVolume;
 
 /// <summary>Records a result in a volume's <see cref="BackupHistory"/>.</summary>
 /// <param name="Id">Its identifier, because the name may be another volume's by now.</param>
 internal sealed record RecordBackup(string Volume, string Id, BackupWork Work, BackupResultRecord Result)
-    : ClusterCommand
+    : ClusterCommand, INamesVolume
 {
     /// <summary>The named schedule whose work it was; null for none.</summary>
     public string? Schedule { get; init; }
@@ -207,4 +206,4 @@ internal sealed record RecordBackup(string Volume, string Id, BackupWork Work, B
 
 /// <summary>A volume has all the data of its source; see <see cref="VolumeRecord.Filling"/>.</summary>
 /// <param name="Id">Its identifier, because the name may be another volume's by now.</param>
-internal sealed record EndFilling(string Volume, string Id) : ClusterCommand;
+internal sealed record EndFilling(string Volume, string Id) : ClusterCommand, INamesVolume;

@@ -2,8 +2,7 @@ namespace Ublk.ControlPlane.Metadata;
 
 /// <summary>
 /// A volume's NBD address with TLS, and the paths of the TLS files on the attached node. It replaces the
-/// plain address, so that a release that does not know this record serves no NBD clients, rather than serving
-/// them without TLS.
+/// plain address.
 /// </summary>
 /// <param name="Address">A path, or HOST:PORT; empty for the default socket.</param>
 /// <param name="Certificate">The server's certificate.</param>

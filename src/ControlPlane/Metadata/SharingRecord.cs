@@ -13,20 +13,18 @@ internal sealed record SharingRecord(AttachmentRecord Standby, uint Source, long
     public bool IsTurnWanted { get; init; }
 }
 
-/// <summary>
-/// Gives an attached volume a standby. Requires <see cref="ClusterRules.SteeringLevel"/>, as do the other
-/// commands of a sharing.
-/// </summary>
+/// <summary>Gives an attached volume a standby.</summary>
 /// <param name="NowMs">Unix time in milliseconds, by the proposer's clock.</param>
-internal sealed record ShareVolume(string Volume, AttachmentRecord Standby, long NowMs) : ClusterCommand;
+internal sealed record ShareVolume(string Volume, AttachmentRecord Standby, long NowMs)
+    : ClusterCommand, INamesVolume;
 
 /// <summary>Ends a sharing. If the node that leaves has the turn, the other gets it.</summary>
-internal sealed record UnshareVolume(string Volume, uint Node) : ClusterCommand;
+internal sealed record UnshareVolume(string Volume, uint Node) : ClusterCommand, INamesVolume;
 
 /// <summary>The standby asks for the turn.</summary>
 /// <param name="Nonce">Identifies its daemon process.</param>
-internal sealed record WantTurn(string Volume, uint Node, ulong Nonce) : ClusterCommand;
+internal sealed record WantTurn(string Volume, uint Node, ulong Nonce) : ClusterCommand, INamesVolume;
 
 /// <summary>The writer has released the volume. The standby gets new epochs, and they swap roles.</summary>
 /// <param name="Epoch">The epoch of the attachment whose turn ends.</param>
-internal sealed record PassTurn(string Volume, ulong Epoch) : ClusterCommand;
+internal sealed record PassTurn(string Volume, ulong Epoch) : ClusterCommand, INamesVolume;

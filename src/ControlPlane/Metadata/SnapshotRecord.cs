@@ -10,10 +10,7 @@ internal readonly record struct CopyPlace(uint Node, uint Replica)
     public static CopyPlace Of(ReplicaRecord replica) => new(replica.Node, replica.Id);
 }
 
-/// <summary>
-/// A snapshot of a volume. Requires <see cref="ClusterRules.SnapshotsLevel"/>, as do the commands of this
-/// file.
-/// </summary>
+/// <summary>A snapshot of a volume.</summary>
 internal sealed record SnapshotRecord
 {
     /// <summary>Most snapshots of one volume, and of a cluster; every node keeps all records.</summary>
@@ -54,7 +51,7 @@ internal sealed record SnapshotRecord
 
     /// <summary>
     /// The rules for which it was taken, each with the number of snapshots that it should hold by then; null
-    /// if they are unknown. Older programs forget them, so no command's effect may depend on them.
+    /// if they are unknown.
     /// </summary>
     public IReadOnlyList<RetentionRule>? Rules { get; init; }
 
@@ -93,12 +90,10 @@ internal sealed record RestoreRecord(string Id, SnapshotKey Source, string Title
     /// <summary>The name of the snapshot that has the volume as it was before; null for none.</summary>
     public string? Undo { get; init; }
 
-    /// <summary>
-    /// The same in all restores that began together; null for a single one. An older voter may forget it.
-    /// </summary>
+    /// <summary>The same in all restores that began together; null for a single one.</summary>
     public string? Group { get; init; }
 
-    /// <summary>No earlier epoch has any of its writes. An older voter may forget it.</summary>
+    /// <summary>No earlier epoch has any of its writes.</summary>
     public ulong? FirstEpoch { get; init; }
 
     /// <summary>Whether all data of every replica is compared, also what was not written since.</summary>

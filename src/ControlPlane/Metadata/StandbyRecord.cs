@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Ublk.Common;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -49,14 +50,25 @@ internal sealed record StandbyPoint(string Name, long AtMs, long ReceivedBytes =
 
     /// <summary>
     /// What the volumes hold when they begin to follow. It is stored as a point that promises no write of the
-    /// source, so that all guards of a point cover it, also those of older programs.
+    /// source, so that all guards of a point cover it.
     /// </summary>
     public static StandbyPoint Fallback(string name) => new(name, AtMs: 0);
 }
 
+/// <summary>What has gone wrong with a standby.</summary>
+/// <param name="Failure">Why the last round has failed; null if only a switch was given up.</param>
+/// <param name="Reason">One of <see cref="Reasons"/> for that failure; null for none.</param>
+internal sealed record StandbyTrouble(string? Failure, string? Reason)
+{
+    /// <summary>Why a planned switch was given up; null if none was.</summary>
+    public string? WhyNoSwitch { get; init; }
+
+    public static StandbyTrouble Of(Exception failure) =>
+        new(ScheduleRules.Fitted(failure.Message), Reasons.Of(failure));
+}
+
 /// <summary>
-/// Volumes that follow those of another cluster together (docs/internals/data-protection.md). Requires
-/// <see cref="ClusterRules.StandbyLevel"/>, as do the commands of this file.
+/// Volumes that follow those of another cluster together (docs/internals/data-protection.md).
 /// </summary>
 internal sealed record StandbyRecord
 {
@@ -85,8 +97,15 @@ internal sealed record StandbyRecord
     /// <summary>The snapshot with what its volumes had before they began to follow; null for none.</summary>
     public string? Diverged { get; init; }
 
-    /// <summary>Why the last round has failed, or a switch was given up; null for neither.</summary>
+    [JsonPropertyName("trouble")]
+    public StandbyTrouble? StoredTrouble { get; init; }
+
+    /// <summary>In place of <see cref="StoredTrouble"/>, if that was recorded below level 19.</summary>
     public string? Problem { get; init; }
+
+    /// <summary>What has gone wrong since its last point; null for nothing.</summary>
+    [JsonIgnore]
+    public StandbyTrouble? Trouble => Problem is null ? StoredTrouble : ReleasedTexts.TroubleOf(Problem);
 
     /// <summary>Revision of the last change. It also names the round that may write.</summary>
     public ulong Version { get; init; }
@@ -108,7 +127,10 @@ internal sealed record ChangeStandby(string Standby, ulong Version) : ClusterCom
     /// <summary>Whether to begin a planned switch.</summary>
     public bool Switches { get; init; }
 
-    /// <summary>Why a round has failed. That also gives up a planned switch.</summary>
+    /// <summary>Any trouble also gives up a planned switch.</summary>
+    public StandbyTrouble? Trouble { get; init; }
+
+    /// <summary>In place of <see cref="Trouble"/>, below level 19.</summary>
     public string? Problem { get; init; }
 }
 
@@ -125,10 +147,7 @@ internal sealed record EndRound(
 internal sealed record PromoteStandby(string Standby, ulong Version, IReadOnlyList<RestoreRecord> Rollbacks)
     : ClusterCommand
 {
-    /// <summary>
-    /// Whether the members that never had contents stay unusable, until they are deleted. Requires
-    /// <see cref="ClusterRules.SafeguardsLevel"/>.
-    /// </summary>
+    /// <summary>Whether the members that never had contents stay unusable, until they are deleted.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool AbandonsEmpty { get; init; }
 }
@@ -140,10 +159,7 @@ internal sealed record AbandonStandby(string Standby, ulong Version) : ClusterCo
 /// <param name="Volumes">Their IDs.</param>
 internal sealed record DemoteVolumes(IReadOnlyList<string> Volumes, bool IsDemoted = true) : ClusterCommand
 {
-    /// <summary>
-    /// For each volume, its <see cref="VolumeRecord.Successor"/>; null for none. Requires
-    /// <see cref="ClusterRules.SafeguardsLevel"/>.
-    /// </summary>
+    /// <summary>For each volume, its <see cref="VolumeRecord.Successor"/>; null for none.</summary>
     public IReadOnlyList<string>? Successors { get; init; }
 
     public string? SuccessorOf(string volume) =>

@@ -8,7 +8,7 @@ internal static class StandbyRules
     /// <summary>The <see cref="VolumeRecord.Filling"/> of a volume before and after its standby.</summary>
     public const string Filling = "a standby's source";
 
-    /// <summary>The <see cref="VolumeRecord.Successor"/> if an older program does not name it.</summary>
+    /// <summary>The <see cref="VolumeRecord.Successor"/> if the request did not name it.</summary>
     public const string UnnamedSuccessor = "unnamed";
 
     public const string CalledOff = "the switch was called off";
@@ -74,7 +74,7 @@ internal static class StandbyRules
     /// <summary>The command that promotes it without its source.</summary>
     /// <remarks>
     /// It rolls back even between rounds, because recovered metadata may have forgotten one that began.
-    /// The rollback of an empty volume has failed from the start, so that no release serves its zeros.
+    /// The rollback of an empty volume has failed from the start, so that nothing serves its zeros.
     /// </remarks>
     public static PromoteStandby Promotion(this StandbyRecord standby, ClusterState state) => new(
         standby.Id, standby.Version, standby.SnapshotsIn(state) is var kept && kept.Contains(null) ? []
@@ -87,7 +87,7 @@ internal static class StandbyRules
 
     /// <summary>Whether a round is due. A point from the future shows that the clock was set back.</summary>
     public static bool IsDue(this StandbyRecord standby, ClusterState state, long nowMs) =>
-        standby is not { IsSwitching: false, IsReceiving: false, Problem: null, Point: { } point } ||
+        standby is not { IsSwitching: false, IsReceiving: false, Trouble: null, Point: { } point } ||
         standby.VolumesIn(state).Any(volume => volume.Snapshot(point.Name) is null) ||
         Math.Abs(nowMs - point.AtMs) >= standby.Policy.EverySeconds * 1000;
 
@@ -138,17 +138,17 @@ internal static class StandbyRules
         _ => null,
     };
 
-    /// <summary>Ends a switch, and is no failure. The metadata ends a switch only with a problem.</summary>
+    /// <summary>Whether that trouble is recorded already, in either form.</summary>
+    public static bool Has(this StandbyRecord standby, StandbyTrouble trouble) =>
+        standby.StoredTrouble == trouble ||
+        standby.Problem == ScheduleRules.Fitted(ReleasedTexts.TextOf(trouble));
+
+    /// <summary>Ends a switch, and is no failure. The next round's end forgets the reason.</summary>
     public static ChangeStandby GiveUpSwitch(this StandbyRecord standby, string why) =>
-        new(standby.Id, standby.Version) { Problem = ReleasedTexts.JoinProblems(why, standby.Failure()) };
-
-    /// <summary>The reason given to <see cref="GiveUpSwitch"/>, until the next round has ended.</summary>
-    public static string? WhyNoSwitch(this StandbyRecord standby) =>
-        ReleasedTexts.SplitProblems(standby.Problem).WhyNoSwitch;
-
-    /// <summary>Why it cannot follow its source; null if it can.</summary>
-    public static string? Failure(this StandbyRecord standby) =>
-        ReleasedTexts.SplitProblems(standby.Problem).Failure;
+        new(standby.Id, standby.Version)
+        {
+            Trouble = (standby.Trouble ?? new(Failure: null, Reason: null)) with { WhyNoSwitch = why },
+        };
 
     /// <summary>Asking the source would not give certainty: a demotion may still be on its way.</summary>
     public static string MayBeDemoted(IEnumerable<string> sources) =>
@@ -164,11 +164,11 @@ internal static class StandbyRules
 
     /// <summary>Why a demoted source refuses a standby that is not recorded as its successor.</summary>
     public static string DemotedFor(string volume, string? successor) => successor is null or UnnamedSuccessor
-        ? $"volume {volume} {ReleasedTexts.WasDemoted} a standby that release 0.3 did not record. If no " +
+        ? $"volume {volume} was demoted for a standby that is not recorded. If no " +
             "other standby has taken its place, make it writable again, which loses nothing: run 'qublk " +
             $"standby promote {volume} --force' in the source cluster, not here. Then repeat your command " +
             "here"
-        : $"volume {volume} {ReleasedTexts.WasDemoted} another standby, which may have taken its place and " +
+        : $"volume {volume} was demoted for another standby, which may have taken its place and " +
             $"have newer writes; see 'qublk volume explain {volume}' there";
 
     public static string Following(string volume) =>

@@ -1,9 +1,6 @@
 namespace Ublk.ControlPlane.Metadata;
 
-/// <summary>
-/// A <see cref="MetadataView"/> between nodes, with either the state or its changes. With the state, it is
-/// what releases up to 0.3 send and expect.
-/// </summary>
+/// <summary>A <see cref="MetadataView"/> between nodes, with either the state or its changes.</summary>
 internal sealed record ViewReply(
     ClusterState? State, StateChanges? Changes, IReadOnlyList<string> Voters, string? Leader, int Level)
 {

@@ -35,10 +35,7 @@ internal sealed record ReplicaGoal(int Replicas, int WriteQuorum)
 /// <param name="BurstSeconds">For how long a volume saves up what it does not use.</param>
 internal readonly record struct IoLimits(long Iops, long BytesPerSecond, long BurstSeconds);
 
-/// <summary>
-/// What an operator has asked the cluster to keep for a volume. Requires
-/// <see cref="ClusterRules.PoliciesLevel"/>, as do the commands of this file.
-/// </summary>
+/// <summary>What an operator has asked the cluster to keep for a volume.</summary>
 internal sealed record VolumePolicies
 {
     public static VolumePolicies None { get; } = new();
@@ -65,9 +62,7 @@ internal sealed record VolumePolicies
     /// <summary>The value of a label; empty if it is absent.</summary>
     public string LabelOf(string key) => Labels?.GetValueOrDefault(key) ?? "";
 
-    /// <summary>
-    /// Null for <see cref="None"/>, so that older programs can read a volume without policies.
-    /// </summary>
+    /// <summary>Null for <see cref="None"/>, which is not stored.</summary>
     public VolumePolicies? ToStore() => this == None ? null : this;
 }
 

@@ -147,6 +147,16 @@ internal sealed record VolumeRecord
     /// <summary>The highest number that a replica was given.</summary>
     public required uint LastReplica { get; init; }
 
+    /// <summary>
+    /// The numbers after which <see cref="SkipRevisions.ReplicaNumbers"/> were skipped, because lost commands
+    /// may have given them out; null for none.
+    /// </summary>
+    public IReadOnlyList<uint>? SkippedReplicas { get; init; }
+
+    /// <summary>Whether only a lost command can have given a replica its number.</summary>
+    public bool HasForgotten(uint replica) => replica > LastReplica || (SkippedReplicas ?? []).Any(
+        last => replica > last && replica <= last + SkipRevisions.ReplicaNumbers);
+
     /// <summary>The newest configuration; a new writer starts with it.</summary>
     public required ConfigurationRecord Configuration { get; init; }
 
@@ -176,8 +186,7 @@ internal sealed record VolumeRecord
     public string? Filling { get; init; }
 
     /// <summary>
-    /// The source of its first data, named as in <see cref="Filling"/>; null if it began empty. It needs no
-    /// level: older programs forget it, so no command's effect may depend on it.
+    /// The source of its first data, named as in <see cref="Filling"/>; null if it began empty.
     /// </summary>
     public string? Origin { get; init; }
 

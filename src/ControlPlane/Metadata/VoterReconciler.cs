@@ -189,15 +189,14 @@ internal sealed class VoterReconciler : IAsyncDisposable
             .ToHashSet(StringComparer.Ordinal);
     }
 
-    // Also requires that the node's release supports every command in the log.
     private async Task<bool> IsReachableAsync(string address, CancellationToken cancellationToken)
     {
         using var limit = new CancellationTokenSource(s_askLimit, _time);
         using var both = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
         try
         {
-            MetadataView view = await _metadata.ViewOfAsync(address, 0, both.Token);
-            return view.Level >= _metadata.State.Level;
+            _ = await _metadata.ViewOfAsync(address, 0, both.Token);
+            return true;
         }
         catch (Exception failure) when (!cancellationToken.IsCancellationRequested &&
             failure is MetadataException or OperationCanceledException)

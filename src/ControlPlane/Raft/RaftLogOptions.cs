@@ -41,9 +41,7 @@ internal sealed record RaftLogOptions
     /// <summary>This voter's own directory for log, snapshot and voters; created if necessary.</summary>
     public required string Directory { get; init; }
 
-    /// <summary>
-    /// This voter's name among the others: HOST:PORT, kept for its whole life.
-    /// </summary>
+    /// <summary>This voter's name among the others: HOST:PORT, kept for its whole life.</summary>
     public required EndPoint Self { get; init; }
 
     /// <summary>
@@ -70,12 +68,6 @@ internal sealed record RaftLogOptions
     /// Which trusted nodes may connect to the log; null for all. Called at each handshake, on any thread.
     /// </summary>
     public Func<NodeId, bool>? MaySpeak { get; init; }
-
-    /// <summary>
-    /// The same for a node whose program would skip commands that it does not know; null for all. Called
-    /// after each handshake with such a node.
-    /// </summary>
-    public Func<NodeId, Task<bool>>? MayOlderSpeak { get; init; }
 
     /// <summary>Finds a voter by its name. Called for each connection, on any thread.</summary>
     public Func<EndPoint, VoterRoute> RouteTo { get; init; } = voter => new VoterRoute(voter, null);

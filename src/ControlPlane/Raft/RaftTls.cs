@@ -12,9 +12,7 @@ namespace Ublk.ControlPlane.Raft;
 /// It is asked at each handshake, because sessions are never resumed.
 /// </summary>
 /// <param name="maySpeak">Which nodes may connect to the log; null for all trusted nodes.</param>
-/// <param name="mayOlderSpeak">See <see cref="RaftLogOptions.MayOlderSpeak"/>.</param>
-internal sealed class RaftTls(
-    TlsOptions options, Func<NodeId, bool>? maySpeak, Func<NodeId, Task<bool>>? mayOlderSpeak = null)
+internal sealed class RaftTls(TlsOptions options, Func<NodeId, bool>? maySpeak)
 {
     // By this ALPN name a program promises to stop at a command that it does not know.
     private static readonly SslApplicationProtocol s_strict = new("qublk-log/1");
@@ -33,7 +31,7 @@ internal sealed class RaftTls(
                 },
                 (_, certificate, chain, _) => IsTrusted(certificate, chain, expected, out peer)),
             late.Token);
-        await RefuseOlderAsync(stream, peer);
+        RequireStrict(stream, peer);
     }
 
     /// <summary>The handshake of an incoming connection.</summary>
@@ -49,15 +47,14 @@ internal sealed class RaftTls(
                 },
                 (_, certificate, chain, _) => IsTrusted(certificate, chain, expected: null, out peer)),
             late.Token);
-        await RefuseOlderAsync(stream, peer);
+        RequireStrict(stream, peer);
     }
 
-    private async Task RefuseOlderAsync(SslStream stream, NodeId peer)
+    private static void RequireStrict(SslStream stream, NodeId peer)
     {
-        if (stream.NegotiatedApplicationProtocol != s_strict && mayOlderSpeak is not null &&
-            !await mayOlderSpeak(peer))
+        if (stream.NegotiatedApplicationProtocol != s_strict)
         {
-            throw new AuthenticationException($"the program of node {peer} may be too old for this log");
+            throw new AuthenticationException($"the program of node {peer} is too old for this log");
         }
     }
 

@@ -24,8 +24,7 @@ internal readonly record struct VoterRoute(EndPoint EndPoint, NodeId? Node);
 internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeSpan> limitOf)
     : IConnectionFactory, IConnectionListenerFactory, IConnectionListener
 {
-    private readonly RaftTls? _tls =
-        options.Tls is { } tls ? new RaftTls(tls, options.MaySpeak, options.MayOlderSpeak) : null;
+    private readonly RaftTls? _tls = options.Tls is { } tls ? new RaftTls(tls, options.MaySpeak) : null;
 
     private readonly ConcurrentDictionary<Connection, Task> _accepted = [];
     private readonly ConcurrentDictionary<VoterRoute, Dialer> _dialers = [];

@@ -63,9 +63,6 @@ internal sealed class AccessService
         AccessRequest request, CancellationToken cancellationToken)
     {
         ClusterState state = await _cluster.Metadata.ReadAsync(cancellationToken);
-        await _cluster.NeedLevelAsync(
-            state, request.Volumes is null ? ClusterRules.SteeringLevel : ClusterRules.StandbyLevel,
-            cancellationToken);
         long nowMs = _time.GetUtcNow().ToUnixTimeMilliseconds();
         var access = new AccessRecord(
             request.Name, request.Role, request.KeySha256, nowMs, nowMs + request.TtlSeconds * 1000)

@@ -115,7 +115,7 @@ internal sealed record LocalFacts
 
     public required IReadOnlyList<string> PeerAddresses { get; init; }
 
-    /// <summary>Where the nodes serve NVMe/TCP; null from an older daemon.</summary>
+    /// <summary>Where the nodes serve NVMe/TCP.</summary>
     public IReadOnlyList<string>? NvmeAddresses { get; init; }
 
     /// <summary>This node's image of the drill volume; null if it has none.</summary>

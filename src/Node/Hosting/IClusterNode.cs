@@ -38,8 +38,6 @@ internal interface IClusterNode
 
     INodeMetadata Metadata { get; }
 
-    LevelQuery Levels => Metadata.Levels;
-
     AddressBook Addresses { get; }
 
     IRpcClient Rpcs { get; }

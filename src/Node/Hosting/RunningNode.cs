@@ -122,9 +122,6 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
     /// <summary>Renews this node's certificate.</summary>
     public CertificateRenewer Certificates { get; }
 
-    /// <summary>Asks the nodes what commands their programs know.</summary>
-    public LevelQuery Levels => Metadata.Levels;
-
     /// <summary>Decides where volumes run, if this node is the metadata leader.</summary>
     public SynchronizedController Control { get; }
 
@@ -266,7 +263,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         {
             Pace = host.Replicas.Disks.First.Background,
         };
-        var store = new SnapshotStore(host, settings.SnapshotRoom, rpcs, metadata.Levels);
+        var store = new SnapshotStore(host, settings.SnapshotRoom, rpcs);
         store.Open(context.Rpcs);
         var control = new SynchronizedController(identity.Node, settings.Control, time);
         guard.Map(context.Rpcs, note =>
@@ -280,7 +277,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         };
         agent.Map(context.Rpcs);
         var admission = new Admission(
-            metadata, new JoinPlanner(metadata, book, metadata.Levels, rpcs), book, credentials,
+            metadata, new JoinPlanner(metadata, book, rpcs), book, credentials,
             settings.CertificateLife, time);
         var rotator = new CaRotator(metadata, rpcs, time);
         rotator.Map(context.Rpcs);

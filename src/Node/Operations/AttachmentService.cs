@@ -36,26 +36,10 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
 
         AttachmentRules.RequireNoService(isRepeated ? null : VolumeIn(state, volume));
         AttachmentRules.RequireHolder(state, VolumeIn(state, volume), request.Holder, node.Id);
-        if (request is { IsReadOnly: true } or { Holder: not null })
-        {
-            await cluster.NeedLevelAsync(state, ClusterRules.PoliciesLevel, cancellationToken);
-        }
-
-        if (request.VhostUser is not null)
-        {
-            await cluster.NeedLevelAsync(state, ClusterRules.VhostUserLevel, cancellationToken);
-        }
-
-        if (request.Nvme is not null)
-        {
-            await cluster.NeedLevelAsync(state, ClusterRules.NvmeLevel, cancellationToken);
-        }
-
         await RefuseHopelessAsync(VolumeIn(state, volume), request, cancellationToken);
         SecureNbd? secure = null;
         if (request.TlsCert is { } certificate)
         {
-            await cluster.NeedLevelAsync(state, ClusterRules.SecureNbdLevel, cancellationToken);
             secure = new SecureNbd(request.Nbd!, certificate, request.TlsKey!, request.TlsCa!);
         }
 
@@ -152,7 +136,6 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
                 $"to change that, first use: qublk volume unshare {volume} {to.Name}");
         }
 
-        await cluster.NeedLevelAsync(state, ClusterRules.SteeringLevel, cancellationToken);
         _ = await cluster.AskAsync(
             to.Id, NodeRpcs.Attach, At(request.Nbd, peerRequest) with { IsShare = true }, cancellationToken);
         return await cluster.ChangedVolumeAsync(volume, cancellationToken);

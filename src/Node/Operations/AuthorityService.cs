@@ -22,7 +22,6 @@ internal sealed class AuthorityService(ClusterAccess cluster, NodeService nodes,
     private async Task<RotationView> RotateAsync(CancellationToken cancellationToken)
     {
         ClusterState state = await cluster.Metadata.ReadAsync(cancellationToken);
-        await cluster.NeedLevelAsync(state, ClusterRules.PauseLevel, cancellationToken);
         string[] old = [.. AuthorityLine.TermsIn(state.Authority!.CertificatePem).Select(term => term.Key)];
         state = await ChangeAsync(new AuthorityChange(Replaces: true, []), cancellationToken);
         foreach (NodeRecord node in state.Nodes.Where(node => node.IsMember))

@@ -11,9 +11,7 @@ namespace Ublk.Node.Operations;
 internal sealed record ClonePlan(
     RestoreRecord Restore, IReadOnlyList<(ReplicaRecord Beside, long Bytes)> Shareable)
 {
-    /// <summary>
-    /// Whether its source has checksums. The clone then has them too.
-    /// </summary>
+    /// <summary>Whether its source has checksums. The clone then has them too.</summary>
     public bool HasChecksums { get; init; }
 
     /// <summary>Null if the request is not for a clone.</summary>
@@ -63,8 +61,8 @@ internal sealed record ClonePlan(
         Shareable.Where(copy => copy.Beside.IsOn(node, disk)).Select(copy => (long?)copy.Bytes)
             .FirstOrDefault();
 
-    // A clone without checksums would not notice damage later. A copy whose check takes too long, or whose
-    // node is of an older release, is not shared; the job that fills the clone checks all that it reads.
+    // A clone without checksums would not notice damage later. A copy whose check takes too long is not
+    // shared; the job that fills the clone checks all that it reads.
     private static async Task<FoundCopy[]> VerifiedAsync(
         ClusterAccess cluster, FoundCopy[] copies, CancellationToken cancellationToken)
     {

@@ -105,19 +105,10 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
         ClusterState state, string? leader, Func<NodeRecord, bool> isAsked, QueryTimeout timeout,
         CancellationToken cancellationToken, ReportScope? only = null)
     {
-        NodeContact[] contacts = Node.Addresses.Contacts;
         NodeReports answers = await _rpcs.AskAsync(
             Node.Rpcs,
             state.Nodes.Where(node => node.Standing != NodeStanding.Removed && isAsked(node)),
             timeout, cancellationToken, only);
-        foreach (NodeContact contact in contacts)
-        {
-            if (answers.Reports.GetValueOrDefault(contact.Node)?.KnownLevel is { } level)
-            {
-                Node.Addresses.Correct(contact, level);
-            }
-        }
-
         return new ObservedCluster(
             new ClusterKnowledge(state, Metadata.Voters, leader, Node.Identity.Name, time.GetUtcNow())
             {
@@ -190,11 +181,7 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
     /// <summary>Asks a node to delete a replica's files. Returns why they stay, or null.</summary>
     public async Task<string?> RemoveFilesAsync(
         uint node, PeerRemovalRequest request, CancellationToken cancellationToken) =>
-        // An older release deletes whatever it is asked to.
-        request.Cause == RemovalCause.Leftover &&
-        !(await AskAsync(node, NodeRpcs.Report, null, cancellationToken)).DecidesRemovals
-            ? "that node runs release 0.2 or older, which cannot tell whether the data is needed"
-            : (await AskAsync(node, PeerRemovalRequest.Rpc, request, cancellationToken)).ReasonToKeep;
+        (await AskAsync(node, PeerRemovalRequest.Rpc, request, cancellationToken)).ReasonToKeep;
 
     public static VolumeRecord VolumeIn(ClusterState state, string volume) => state.Volume(volume) ??
         throw new CommandException(ExitCode.NotFound,
@@ -219,21 +206,6 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
     public static NodeRecord DataNodeIn(ClusterState state, string node) =>
         NodeIn(state, node) is var found && WitnessRules.ProblemOf(state, found) is { } problem
             ? throw new CommandException(ExitCode.Usage, problem) : found;
-
-    /// <summary>
-    /// Refuses early, for an operation that changes something before its command, or has another node
-    /// propose it. Each command is checked anyway when it is proposed.
-    /// </summary>
-    public async Task NeedLevelAsync(ClusterState state, int level, CancellationToken cancellationToken)
-    {
-        if (state.Level < level && await Node.Levels.ProblemOfAsync(level, cancellationToken) is { } problem)
-        {
-            throw new CommandException(ExitCode.Busy, $"nothing was changed: {problem}")
-            {
-                Reason = Reasons.OldProgram,
-            };
-        }
-    }
 
     public static PeerReplicaRequest PeerRequestOf(
         VolumeRecord volume, ReplicaRecord replica, bool isFirst) =>
@@ -354,16 +326,12 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
         }
     }
 
-    /// <summary>
-    /// Ends a volume's temporary attachment. Until jobs are recorded, it must be the caller's own: a job of
-    /// an older release would not attach the volume again. That of a filling is ended by its service.
-    /// </summary>
-    public async Task ReleaseAsync(string volume, bool isOwn, CancellationToken cancellationToken)
+    /// <summary>Ends a volume's temporary attachment. That of a filling is ended by its service.</summary>
+    public async Task ReleaseAsync(string volume, CancellationToken cancellationToken)
     {
         ClusterState state = await Metadata.ReadAsync(cancellationToken);
         if (state.Volume(volume) is { Attachment: { IsTemporary: true } attachment } record &&
-            record is { Filling: null } or { Restore: not null } &&
-            (isOwn || state.Level >= ClusterRules.JobsLevel))
+            record is { Filling: null } or { Restore: not null })
         {
             await DetachAsync(volume, attachment, isForced: true, cancellationToken);
         }
@@ -381,10 +349,7 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
             bool wasTemporary = Metadata.State.Volume(request.Volume)?.Attachment is { IsTemporary: true };
             try
             {
-                // Beside an older release, the attachment may be its job's. A snapshot's ends by itself.
-                bool mayEnd = (wasTemporary || attempt > 1) && await Node.Levels
-                    .AllKnowAsync(ClusterRules.JobsLevel, cancellationToken);
-                await ReleaseAsync(request.Volume, isOwn: mayEnd, cancellationToken);
+                await ReleaseAsync(request.Volume, cancellationToken);
                 return await AskAsync(node.Id, NodeRpcs.Attach, request, cancellationToken);
             }
             catch (CommandException busy) when (busy.Code == ExitCode.Busy && attempt < MaxAttachAttempts)

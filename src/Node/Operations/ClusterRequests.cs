@@ -104,8 +104,7 @@ internal static class ClusterRequests
                 !state.Jobs.Any(job => !job.IsUnasked && job.Concerns(volume)))
             {
                 // That changes the record, so the command is refused once, and built again.
-                bool mayEnd = await cluster.Node.Levels.AllKnowAsync(ClusterRules.JobsLevel, ended);
-                await cluster.ReleaseAsync(volume.Name, mayEnd, ended);
+                await cluster.ReleaseAsync(volume.Name, ended);
             }
 
             return command;

@@ -14,7 +14,7 @@ namespace Ublk.Node.Operations;
 /// Drives this node's controller: sends heartbeats to the metadata voters and, if this node is the leader,
 /// executes the controller's actions. Makes no decisions itself.
 /// </summary>
-internal sealed class ControlLoop : IAsyncDisposable
+internal sealed partial class ControlLoop : IAsyncDisposable
 {
     // Replica states come from the I/O loop, which should not be woken for every heartbeat.
     private const int BeatsPerReport = 5;
@@ -33,6 +33,7 @@ internal sealed class ControlLoop : IAsyncDisposable
     private readonly Dictionary<string, Task> _telling = new(StringComparer.Ordinal);
     private readonly Task _running;
     private Task _timing = Task.CompletedTask;
+    private Task _raising = Task.CompletedTask;
     private (ClusterState? State, IReadOnlyList<string>? Voters, uint[] Nodes) _keepers = (null, null, []);
 
     /// <summary>Starts the loop. The node must be running.</summary>
@@ -124,8 +125,7 @@ internal sealed class ControlLoop : IAsyncDisposable
             // Send a voter no further heartbeat until the previous one is answered or times out.
             if (_telling.GetValueOrDefault(voter) is not { IsCompleted: false })
             {
-                bool isNew = node.Addresses.Find(voter)?.Level >= ClusterRules.ScaleLevel;
-                _telling[voter] = node.TellAsync(voter, isNew ? brief : beat);
+                _telling[voter] = node.TellAsync(voter, brief);
             }
         }
     }
@@ -159,18 +159,40 @@ internal sealed class ControlLoop : IAsyncDisposable
                 "end of a service's move", EndAsync(node, action, ProposeAsync(node, action.Command), 0));
         }
 
-        foreach (ControlAction[] actions in plan.Actions.Chunk(plan.ActionsPerCommand))
+        if (plan.RaisesLevel && _raising.IsCompleted)
         {
-            Task<CommandAnswer> proposed = ProposeAsync(
-                node,
-                plan.ActionsPerCommand == 1 ? CommandOf(actions[0])
-                    : new FailOverVolumes([.. actions.Select(CommandOf)]));
+            _raising = Background.WatchAsync("raise of the level", RaiseLevelAsync(node));
+        }
+
+        foreach (ControlAction[] actions in plan.Actions.Chunk(FailOverVolumes.MaxParts))
+        {
+            Task<CommandAnswer> proposed =
+                ProposeAsync(node, new FailOverVolumes([.. actions.Select(CommandOf)]));
             for (int part = 0; part < actions.Length; part++)
             {
                 Background.Start("end of a failover", EndAsync(node, actions[part], proposed, part));
             }
         }
     }
+
+    private async Task RaiseLevelAsync(IClusterNode node)
+    {
+        try
+        {
+            if ((await ProposeAsync(node, new RaiseLevel())).Status == CommandStatus.Done)
+            {
+                LevelRaised(_log, ClusterRules.Level, ClusterRules.PreviousRelease);
+            }
+        }
+        catch (MetadataException)
+        {
+            // The next heartbeat, of this leader or another, tries again.
+        }
+    }
+
+    [LoggerMessage(Level = LogLevel.Information,
+        Message = "All nodes are upgraded, so the level has risen to {Number}; none can return to {Release}")]
+    private static partial void LevelRaised(ILogger log, int number, string release);
 
     // Asks the new hosts, because their heartbeats tell of a served volume up to seconds later.
     private async Task TimeFailoversAsync(IClusterNode node)
@@ -238,10 +260,7 @@ internal sealed class ControlLoop : IAsyncDisposable
     // Never forwarded: another leader must decide from the heartbeats that it receives itself.
     private static async Task<CommandAnswer> ProposeAsync(IClusterNode node, ClusterCommand command)
     {
-        // The controller has checked the level of a joined command.
-        CommandAnswer answer = command is FailOverVolumes
-            ? await node.Metadata.ProposeHereAsync(CommandLevels.Encode(command))
-            : await node.Metadata.ExecuteHereAsync(command);
+        CommandAnswer answer = await node.Metadata.ExecuteHereAsync(command);
         if (answer.Status == CommandStatus.Done)
         {
             // The other voters learn of the commit in the next round; the barrier starts one at once.

@@ -82,7 +82,7 @@ internal sealed class DetachedLag
         };
     }
 
-    // An older release tells no position.
+    // A closed replica tells no position.
     private bool IsOvertaken(ReplicaStatus status) =>
         status.Epoch is not null && (status.Epoch, status.Applied) != _newest;
 

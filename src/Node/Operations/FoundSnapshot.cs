@@ -69,21 +69,15 @@ internal sealed record FoundSnapshot(
 
     /// <summary>Says why no copy was found.</summary>
     public CommandException Unreadable(ClusterState state) => ViewIn(state).Copies is [_, ..] copies
-        ? Unanswered(Title, copies.Select(copy => copy.Node))
+        ? new(ExitCode.TimedOut, $"snapshot {Title} is on no node that answers; it may be on " +
+            string.Join(" or ", copies.Select(copy => copy.Node)))
         : new(ExitCode.NotFound, SnapshotCopies.Lost(Title));
-
-    public static CommandException Unanswered(string title, IEnumerable<string> nodes) =>
-        new(ExitCode.TimedOut,
-            $"snapshot {title} is on no node that answers; it may be on {string.Join(" or ", nodes)}");
 
     /// <summary>A restore from it.</summary>
     /// <exception cref="CommandException">The metadata does not have it.</exception>
     public RestoreRecord NewRestore() => IsRecorded ? new(HexIds.NextText(), Key, Title)
         : throw new CommandException(ExitCode.Busy,
-            $"nothing was changed: snapshot {Title} is not recorded in the metadata yet. Its node records " +
-            "it when all nodes run release 0.3 or later",
-            "see 'qublk upgrade plan'")
-        {
-            Reason = Reasons.OldProgram,
-        };
+            $"nothing was changed: snapshot {Title} is not recorded in the metadata yet. Its nodes record " +
+            "it as soon as the metadata has a leader",
+            "repeat the command") { Reason = Reasons.Unrecorded };
 }

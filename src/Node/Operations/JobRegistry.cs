@@ -4,10 +4,7 @@ using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Node.Operations;
 
-/// <summary>
-/// The cluster's jobs, as this node knows them. They are recorded in the metadata. While a node runs a
-/// release that does not know them, they live in this process instead, and end with it. Any thread.
-/// </summary>
+/// <summary>The cluster's jobs, as this node's metadata has them. Any thread.</summary>
 /// <param name="events">Receives an event when a job starts or ends.</param>
 internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, TimeProvider time)
 {
@@ -20,40 +17,30 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
     // The metadata drops a job that has outlasted many later ones as soon as another begins. Whoever waits
     // for it must still learn how it has ended.
     private volatile JobRecord[] _lastEnded = [];
-    private volatile ClusterState _local = new() { Cluster = "local" };
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private Dictionary<ulong, bool> _announced = [];
 
     /// <summary>All jobs, sorted by number.</summary>
-    public IEnumerable<JobRecord> All => AllIn(cluster.Metadata.State);
+    public IEnumerable<JobRecord> All => cluster.Metadata.State.Jobs;
 
     /// <summary>Completes at the next change.</summary>
     public Task Changed => Volatile.Read(ref _changed).Task;
 
-    public IEnumerable<JobRecord> AllIn(ClusterState state) => _local.Jobs is not [_, ..] local ? state.Jobs
-        : local.Where(job => job.IsRunning).Concat(state.Jobs).Concat(local).DistinctBy(job => job.Id)
-            .OrderBy(job => job.Id);
-
     /// <summary>Whether this node has to carry out a job now.</summary>
-    public bool IsDueHere(JobRecord job) => job.IsRunning && (IsLocal(job.Id) || cluster.Metadata.IsLeader);
+    public bool IsDueHere(JobRecord job) => job.IsRunning && cluster.Metadata.IsLeader;
 
     /// <summary>Accepts a job. Repeating the request for a running job returns that job.</summary>
     public async Task<JobView> BeginAsync(JobRecord job, CancellationToken cancellationToken)
     {
-        bool isRecorded = await cluster.Node.Levels.AllKnowAsync(ClusterRules.JobsLevel, cancellationToken);
-        var begin = new BeginJob(job with
-        {
-            Id = All.LastOrDefault()?.Id ?? 0, BeganAtMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
-        });
-        ulong id = (await ExecuteAsync(begin, !isRecorded, cancellationToken)).Number;
+        var begin = new BeginJob(job with { BeganAtMs = time.GetUtcNow().ToUnixTimeMilliseconds() });
+        ulong id = (await cluster.ExecuteAsync(begin, cancellationToken)).Number;
         return ViewOf(Find(id) ?? begin.Job with { Id = id }, []);
     }
 
     /// <summary>Records the end of a step.</summary>
     public Task<CommandAnswer> EndAsync(EndJobStep end, CancellationToken cancellationToken) =>
-        ExecuteAsync(
-            end with { AtMs = time.GetUtcNow().ToUnixTimeMilliseconds() }, IsLocal(end.Job),
-            cancellationToken);
+        cluster.ExecuteAsync(
+            end with { AtMs = time.GetUtcNow().ToUnixTimeMilliseconds() }, cancellationToken);
 
     /// <summary>Returns a job once it differs from the given version, or after some seconds.</summary>
     /// <exception cref="CommandException">There is no such job.</exception>
@@ -69,9 +56,7 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
         while (true)
         {
             Task changed = Changed;
-
-            // Another node may have given the number of a local job to a recorded one.
-            JobRecord job = _local.Jobs.FirstOrDefault(own => own.Id == id && version > 0) ?? Required(id);
+            JobRecord job = Required(id);
             JobView view = ViewOf(job, await ProgressAsync(job, cancellationToken));
             if (view.Version != version || !job.IsRunning || time.GetElapsedTime(start) > s_waitLimit)
             {
@@ -87,8 +72,7 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
     public JobView ViewOf(JobRecord job, IEnumerable<JobProgressReport> reports)
     {
         JobProgressReport? now = reports.FirstOrDefault(report => report.Job == job.Id);
-        (string? node, _, uint? replica) = ReleasedTexts.SubjectsOfJob(job.Title);
-        string[] volumes = VolumesOf(job, isAboutVolume: node is null && job.Kind != JobKind.Balance);
+        string[] volumes = VolumesOf(job, isAboutVolume: job.Node is null && job.Kind != JobKind.Balance);
         lock (_lock)
         {
             JobView? before = _shown.GetValueOrDefault(job.Id);
@@ -101,8 +85,8 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
                 // Records compare lists by reference, and the version must stay while nothing changes.
                 Volumes = before?.Volumes?.SequenceEqual(volumes, StringComparer.Ordinal) == true
                     ? before.Volumes : volumes,
-                Node = node,
-                Replica = replica,
+                Node = job.Node,
+                Replica = job.Replica,
                 Stage = job switch
                 {
                     { IsRunning: true } => JobStage.Running,
@@ -161,8 +145,6 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
         Find(id) ?? _lastEnded.LastOrDefault(job => job.Id == id) ?? throw new CommandException(
             ExitCode.NotFound, $"there is no job {id}, or it ended long ago", "see 'qublk job list'");
 
-    private bool IsLocal(ulong id) => _local.Jobs.Any(job => job.Id == id && job.IsRunning);
-
     private async Task<IEnumerable<JobProgressReport>> ProgressAsync(
         JobRecord job, CancellationToken cancellationToken)
     {
@@ -173,22 +155,6 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
             cancellationToken)).Jobs;
     }
 
-    private Task<CommandAnswer> ExecuteAsync(
-        ClusterCommand command, bool isLocal, CancellationToken cancellationToken)
-    {
-        if (!isLocal)
-        {
-            return cluster.ExecuteAsync(command, cancellationToken);
-        }
-
-        lock (_lock)
-        {
-            (_local, CommandAnswer answer) = ClusterMachine.Apply(_local, command);
-            Announce();
-            return Task.FromResult(answer);
-        }
-    }
-
     private void Announce()
     {
         lock (_lock)
@@ -197,7 +163,7 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
             foreach (JobRecord job in jobs)
             {
                 // Every node sees a recorded job; the one that carries it out keeps its events.
-                bool isKept = cluster.Metadata.IsLeader || _local.Jobs.Any(own => own.Id == job.Id);
+                bool isKept = cluster.Metadata.IsLeader;
                 if (!_announced.ContainsKey(job.Id))
                 {
                     events.Add(EventKinds.JobBegan, job.Subject, $"job {job.Id}: {job.Title}", isKept);

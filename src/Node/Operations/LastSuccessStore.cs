@@ -84,7 +84,7 @@ internal sealed class LastSuccessStore
         }
     }
 
-    // A node that is down, or runs an older release, keeps its older time; queries take the latest of all.
+    // A node that is down keeps its older time; queries take the latest of all.
     private static async Task TellAsync(IClusterNode teller, Successes news, Func<uint, bool> isTold) =>
         await Task.WhenAll(teller.Metadata.State.Nodes.Where(node => node.IsMember && isTold(node.Id))
             .Select(Task (node) => teller.Rpcs.AskAsync(node, Rpc, news, CancellationToken.None)))

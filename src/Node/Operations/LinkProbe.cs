@@ -49,7 +49,7 @@ internal sealed class LinkProbe(IClusterNode own, CancellationToken ending)
         }
         catch (CommandException failure)
         {
-            // The refusal of an older release is an answer too.
+            // A refusal is an answer too.
             return failure.Code != ExitCode.TimedOut;
         }
     }

@@ -59,7 +59,6 @@ internal sealed class NodeService(
     {
         // This needs no metadata leader: the voters may be waiting for just this address.
         NodeRecord record = NodeIn(cluster.Metadata.State, node);
-        await cluster.NeedLevelAsync(cluster.Metadata.State, ClusterRules.JobsLevel, cancellationToken);
         NodeContact wanted = cluster.Node.Addresses.Of(record).At(request.Address, request.DataAddress);
         foreach (string address in request.DataAddress is { Length: > 0 }
             ? [wanted.Address, wanted.DataAddress!] : new[] { wanted.Address })
@@ -103,7 +102,7 @@ internal sealed class NodeService(
 
         // A removed node still votes until the others have taken its vote over, and may be stopped at once.
         NodeView view = observed.ViewOf(record);
-        if (view.IsReachable && new NodeAbsence(observed.Nodes, [], observed.State.Level).StopsWithout(view)
+        if (view.IsReachable && new NodeAbsence(observed.Nodes, []).StopsWithout(view)
             .FirstOrDefault(stop => !stop.IsUnavoidable) is { } majority)
         {
             throw new CommandException(ExitCode.Busy,

@@ -104,10 +104,6 @@ internal sealed class ObservedCluster
     public IEnumerable<JobProgressReport> Jobs =>
         _answers.Reports.Values.SelectMany(report => report.Jobs ?? []);
 
-    /// <summary>Whether another node carries out a job, which the metadata then may not record.</summary>
-    public bool HasJobsElsewhere =>
-        _answers.Reports.Any(one => one.Value.Jobs is [_, ..] && State.Node(one.Key)?.Name != _known.Self);
-
     /// <summary>The broken links that the answering voters know.</summary>
     public IReadOnlyList<NodeLink> BrokenLinks => field ??=
     [
@@ -139,7 +135,7 @@ internal sealed class ObservedCluster
 
     /// <inheritdoc cref="NodeAbsence.StopsWithout"/>
     public Stop[] StopsWithout(NodeRecord node) =>
-        [.. new NodeAbsence(Nodes, Situations(), State.Level).StopsWithout(ViewOf(node))];
+        [.. new NodeAbsence(Nodes, Situations()).StopsWithout(ViewOf(node))];
 
     /// <summary>The attached node's report on a volume; null if it is detached or not reported.</summary>
     public AttachmentReport? AttachmentOf(VolumeRecord volume)
@@ -226,7 +222,7 @@ internal sealed class ObservedCluster
             IsLeader = _known.Leader == node.Address,
             IsWitness = node.IsWitness,
             Version = report?.Version,
-            Level = report?.KnownLevel ?? _known.Addresses?.LastLevelOf(node),
+            Level = report?.Level ?? _known.Addresses?.LastLevelOf(node),
             FreeBytes = report?.FreeBytes ?? 0,
             TotalBytes = report?.TotalBytes ?? 0,
             UsedBytes = report?.TotalBytes - report?.FreeBytes,

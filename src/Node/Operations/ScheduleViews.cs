@@ -122,7 +122,7 @@ internal static class ScheduleViews
         VolumeRecord volume, ObservedCluster observed, DateTimeOffset now)
     {
         if (volume is not { Standing: VolumeStanding.Ready, Unavailability: null } ||
-            volume.RetentionRules(observed.State) is not [_, ..] rules || !RecordsSnapshots(observed))
+            volume.RetentionRules(observed.State) is not [_, ..] rules)
         {
             return null;
         }
@@ -142,10 +142,6 @@ internal static class ScheduleViews
                 (isCramped ? $"fewer than half of the {timetable.Wanted} fit" : null),
         };
     }
-
-    private static bool RecordsSnapshots(ObservedCluster observed) =>
-        observed.State.Level >= ClusterRules.SnapshotsLevel ||
-        observed.Nodes.All(node => node.Level >= ClusterRules.SnapshotsLevel);
 
     private static string? LossOf(RetentionRule rule, SnapshotTimetable timetable)
     {

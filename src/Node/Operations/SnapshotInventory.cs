@@ -6,8 +6,8 @@ using Ublk.Node.Snapshots.Storage;
 namespace Ublk.Node.Operations;
 
 /// <summary>
-/// The snapshots that the metadata records, and those on some nodes that it does not: they are from a time
-/// with older nodes, or without a metadata leader.
+/// The snapshots that the metadata records, and those on some nodes that it does not: they were taken
+/// without a metadata leader, or by release 0.2.
 /// </summary>
 /// <param name="Cluster">The metadata, and the reports of those nodes.</param>
 /// <param name="Reports">By the number of a node that has answered.</param>
@@ -41,10 +41,9 @@ internal sealed record SnapshotInventory(
     /// <exception cref="CommandException">There is none.</exception>
     public FoundSnapshot Required(string volume, string name) =>
         All.LastOrDefault(one => one.Volume.Name == volume && one.Record.Name == name) ??
-        throw (Unanswered is [] || Cluster.State.Level >= ClusterRules.SnapshotsLevel
-            ? new CommandException(ExitCode.NotFound,
-                $"there is no snapshot {volume}@{name}", $"see 'qublk snapshot list {volume}'")
-            : FoundSnapshot.Unanswered($"{volume}@{name}", Unanswered));
+        throw new CommandException(
+            ExitCode.NotFound, $"there is no snapshot {volume}@{name}",
+            $"see 'qublk snapshot list {volume}'");
 
     /// <summary>
     /// Asks all nodes, because one may have snapshots beside an orphan. But a node without a replica of the
@@ -65,10 +64,6 @@ internal sealed record SnapshotInventory(
         };
     }
 
-    /// <summary>Whether a node's program is from before snapshots.</summary>
-    public static bool IsOld(NodeReport? report) =>
-        report is not null && (report.Level ?? 0) < ClusterRules.BackupsLevel;
-
     /// <summary>Asks some nodes.</summary>
     /// <param name="volume">The ID of a volume; null for all.</param>
     /// <param name="isAsked">Chooses the nodes.</param>
@@ -80,7 +75,7 @@ internal sealed record SnapshotInventory(
             state, cluster.Metadata.Leader, isAsked, QueryTimeout.Long, cancellationToken,
             volume is null ? null : new ReportScope(volume));
         (NodeRecord Node, SnapshotStoreReport? Report)[] answers = await Task.WhenAll(state.Nodes
-            .Where(node => node.IsMember && isAsked(node) && !IsOld(look.ReportOf(node.Id)))
+            .Where(node => node.IsMember && isAsked(node))
             .Select(async node =>
             {
                 try

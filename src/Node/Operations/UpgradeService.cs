@@ -25,7 +25,7 @@ internal sealed class UpgradeService(
         ObservedCluster now = await cluster.ObserveAsync(
             state, leader, _ => true, QueryTimeout.Long, cancellationToken);
 
-        // From reports, not from the leader's heartbeats: the first release cannot be asked for those.
+        // From reports, not from the leader's heartbeats, so that the plan needs no leader.
         LiveNode[] live =
             [.. now.Nodes.Select(node => now.ReportOf(node.Id)).OfType<NodeReport>().Select(LiveNode.Of)];
         var moment = new ControlMoment(
@@ -43,7 +43,7 @@ internal sealed class UpgradeService(
         {
             Nodes = [.. now.Nodes.Where(node => state.Node(node.Id)!.IsMember)],
         };
-        return new UpgradePlanner(view, now.Situations(), losses, [.. now.Jobs]).Plan();
+        return new UpgradePlanner(view, now.Situations(), losses).Plan();
     }
 
     public async Task<JobView> MaintainAsync(
@@ -75,16 +75,6 @@ internal sealed class UpgradeService(
     private async Task<Stop[]> StopsWithoutAsync(
         ClusterState state, NodeRecord node, CancellationToken cancellationToken)
     {
-        if (await cluster.Metadata.Levels.ProblemOfAsync(ClusterRules.SteeringLevel, cancellationToken)
-            is { } problem)
-        {
-            throw new CommandException(ExitCode.Busy,
-                $"nothing was changed: {problem}. A restart of the daemon needs no maintenance. For a " +
-                $"reboot, run 'qublk node cordon {node.Name}', move each attached volume with " +
-                "'qublk volume move VOLUME NODE', and bring the node back within the time of the setting " +
-                "'rebuild'");
-        }
-
         ObservedCluster now = await cluster.ObserveAsync(
             state, cluster.Metadata.Leader, _ => true, QueryTimeout.Long, cancellationToken);
         return now.StopsWithout(node);

@@ -83,9 +83,7 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
                 {
                     Acknowledges = settings.Acknowledges, OnQuorumLoss = settings.OnQuorumLoss,
                     Failover = settings.Failover,
-
-                    // Older voters do not know the member, and can be there only while it is 'never'.
-                    Degrade = settings.Degrade == now.Degrade ? null : settings.Degrade,
+                    Degrade = settings.Degrade,
                 },
                 cancellationToken);
         }
@@ -110,7 +108,6 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
     {
         ObservedCluster observed = await cluster.ReadAsync(cancellationToken);
         var plan = LossPlan.Of(observed, volume, request);
-        await cluster.NeedLevelAsync(observed.State, ClusterRules.JobsLevel, cancellationToken);
         if (request.IsPlan || plan.IsDone)
         {
             return plan.View;

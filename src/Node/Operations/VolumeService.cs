@@ -80,7 +80,7 @@ internal sealed class VolumeService(
     {
         CreateVolume command =
             CommandFor(request, id, clone, await cluster.ReadForAsync(request.Name, cancellationToken));
-        bool hashes = await HashesSerialAsync(request.Name, oldName: null, cancellationToken);
+        bool hashes = SerialNumbers.IsTaken(cluster.Metadata.State, request.Name, oldName: null);
         command = command with { HasHashedSerial = hashes };
 
         // An operator who stops waiting must not leave the volume half created: it is finished or undone.
@@ -233,7 +233,7 @@ internal sealed class VolumeService(
 
         if (request.Name != volume)
         {
-            bool hashes = await HashesSerialAsync(request.Name, volume, cancellationToken);
+            bool hashes = SerialNumbers.IsTaken(cluster.Metadata.State, request.Name, volume);
             await cluster.UpdateDetachedAsync(
                 record,
                 now => new RenameVolume(volume, now.Version, request.Name) { HasHashedSerial = hashes },
@@ -244,12 +244,6 @@ internal sealed class VolumeService(
 
         return await cluster.ChangedVolumeAsync(request.Name, cancellationToken);
     }
-
-    // A guest must see the same serial number on every node.
-    private async Task<bool> HashesSerialAsync(
-        string name, string? oldName, CancellationToken cancellationToken) =>
-        SerialNumbers.IsTaken(cluster.Metadata.State, name, oldName) &&
-        await cluster.Node.Levels.AllKnowAsync(ClusterRules.SerialsLevel, cancellationToken);
 
     // A volume that may begin degraded also counts the nodes that take no replica just now.
     private static ReplicaGoal GoalOf(VolumeRequest request, ClusterState state)

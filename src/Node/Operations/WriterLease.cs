@@ -115,7 +115,7 @@ internal sealed class WriterLease : IAsyncDisposable
         VolumeRecord volume = ClusterAccess.NewestOf(_volume, observed.State);
         if (!observed.HoldersOf(volume).Any() && !observed.State.Jobs.Any(job => job.Concerns(volume)))
         {
-            await _cluster.ReleaseAsync(volume.Name, _hasAttached, CancellationToken.None);
+            await _cluster.ReleaseAsync(volume.Name, CancellationToken.None);
         }
     }
 }

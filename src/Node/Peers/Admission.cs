@@ -24,6 +24,13 @@ internal sealed class Admission(
         using ClusterAuthority issuer = Issuer();
         ThrowIfApart(peerRequest);
         ThrowIfMisdated(peerRequest.Token);
+        if (peerRequest.Level < ClusterRules.PreviousLevel)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"the node is not admitted: it runs a release before {ClusterRules.PreviousRelease}",
+                "install the version that the other nodes run, and repeat the command");
+        }
+
         if (metadata.State.Level > peerRequest.Level)
         {
             throw new CommandException(ExitCode.Busy, "the node is not admitted: " +

@@ -8,7 +8,7 @@ namespace Ublk.Node.Peers;
 
 /// <summary>
 /// On the metadata leader, replaces the cluster's authority before it expires, and drops former ones.
-/// <see cref="AuthorityPlan"/> decides when, and <see cref="CommandLevels"/> whether it is possible. One call
+/// <see cref="AuthorityPlan"/> decides when. One call
 /// at a time.
 /// </summary>
 internal sealed class CaRotator(ClusterMetadata metadata, IRpcClient rpcs, TimeProvider time)
@@ -78,12 +78,6 @@ internal sealed class CaRotator(ClusterMetadata metadata, IRpcClient rpcs, TimeP
     {
         try
         {
-            if (await metadata.Levels.ProblemOfAsync(ClusterRules.AuthorityLevel, cancellationToken) is
-                { } problem)
-            {
-                return problem;
-            }
-
             AuthorityRecord record = state.Authority!;
             string line = AuthorityLine.Without(record.CertificatePem, change.Dropped);
             using var issuing = ClusterAuthority.Load(record.CertificatePem, record.KeyPem, time);

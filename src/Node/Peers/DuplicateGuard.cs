@@ -131,9 +131,8 @@ internal sealed class DuplicateGuard(
         }
         catch (PeerHttpException failure)
         {
-            bool isOlderRelease = failure.Status == HttpStatusCode.NotFound;
             bool hasAnswered = failure.Status != default;
-            return isOlderRelease || (hasAnswered && !isListening) ? $"the host at {address}" : null;
+            return hasAnswered && !isListening ? $"the host at {address}" : null;
         }
         catch (OperationCanceledException)
         {

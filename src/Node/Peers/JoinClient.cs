@@ -5,7 +5,6 @@ using System.Text.Json;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
-using Ublk.ControlPlane.Metadata;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Sessions;
 
@@ -52,7 +51,7 @@ internal sealed class JoinClient(JoinToken token)
             }
             catch (PeerHttpException failure) when ((int)failure.Status is >= 400 and < 500)
             {
-                throw RefusalOf(request, address, failure.ToCommand(address));
+                throw failure.ToCommand(address);
             }
             catch (PeerHttpException failure)
             {
@@ -74,19 +73,9 @@ internal sealed class JoinClient(JoinToken token)
         X509Certificate2Collection authorities = await AuthoritiesAtAsync(address, cancellationToken);
         using var way = new PeerHttp(address, certificate: null, shown => Identify(shown, authorities));
         return await way.AskAsync(
-            request.IsWitness ? PeerRoutes.JoinAsWitness : PeerRoutes.Join,
-            JsonSerializer.SerializeToUtf8Bytes(request, PeerJson.Default.PeerJoinRequest),
+            PeerRoutes.Join, JsonSerializer.SerializeToUtf8Bytes(request, PeerJson.Default.PeerJoinRequest),
             PeerJson.Default.PeerJoinResponse, cancellationToken);
     }
-
-    private static CommandException RefusalOf(
-        PeerJoinRequest request, string address, CommandException told) =>
-        request.IsWitness && ReleasedTexts.IsDemandForCertificate(told.Message)
-            ? new CommandException(ExitCode.Busy,
-                $"the node is not admitted: the node at {address} runs an older program, which does not " +
-                "support a witness",
-                "upgrade all nodes to release 0.2 or later first, see 'qublk upgrade plan'")
-            : told;
 
     // The peer is not authenticated yet, so only what the token proves is accepted. The authority may have
     // been replaced since the token was created.

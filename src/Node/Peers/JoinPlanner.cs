@@ -5,9 +5,7 @@ using Ublk.ControlPlane.Metadata;
 namespace Ublk.Node.Peers;
 
 /// <summary>Builds the metadata command for a node that joins, as a new one or in place of another.</summary>
-/// <param name="levels">Tells whether all nodes support the command.</param>
-internal sealed class JoinPlanner(
-    IClusterMetadata metadata, AddressBook book, LevelQuery levels, IRpcClient nodes)
+internal sealed class JoinPlanner(IClusterMetadata metadata, AddressBook book, IRpcClient nodes)
 {
     /// <summary>The address that the node will have.</summary>
     /// <exception cref="CommandException">There is no node to replace.</exception>
@@ -25,31 +23,14 @@ internal sealed class JoinPlanner(
         PeerJoinRequest request, AdmitNode admit, CancellationToken cancellationToken)
     {
         ClusterState state = await metadata.ReadAsync(cancellationToken);
-        admit = admit with
-        {
-            ForgetsRemoved = state.Nodes.Count >= ClusterRules.MaxNodes &&
-                request.Level >= ClusterRules.PauseLevel,
-        };
+        admit = admit with { ForgetsRemoved = state.Nodes.Count >= ClusterRules.MaxNodes };
         NodeRecord? old = request.Replaces ? ReplacedBy(request) : null;
         ClusterCommand plain = old is null ? admit : new ReplaceNode(admit, []);
         bool isReused = state.Nodes.Any(node => node.Address == admit.Node.Address);
         bool isRefusedOrRepeated = ReferenceEquals(ClusterMachine.Apply(state, plain).State, state);
-        if (!isRefusedOrRepeated && admit.Node.IsWitness && await levels
-            .ProblemOfAsync(ClusterRules.WitnessLevel, cancellationToken) is { } older)
-        {
-            throw new CommandException(ExitCode.Busy, $"the node is not admitted as a witness: {older}");
-        }
-
-        if (isRefusedOrRepeated || (old is null && !isReused) || request.Level < ClusterRules.JobsLevel)
+        if (isRefusedOrRepeated || (old is null && !isReused))
         {
             return plain;
-        }
-
-        if (!await levels.AllowsAsync(ClusterRules.JobsLevel, cancellationToken))
-        {
-            return old is null ? admit : throw new CommandException(ExitCode.Busy,
-                "a node can be replaced only after all nodes have run release 0.2 or later",
-                "join under a new name, and replace each replica");
         }
 
         // The log would take a new node with an old first address for the old one, with all its promises.
@@ -61,9 +42,7 @@ internal sealed class JoinPlanner(
             return admit;
         }
 
-        bool inherits = old.StoredDisks is not null &&
-            request is { WithoutDisks: not true, Level: >= ClusterRules.AdoptionLevel } &&
-            await levels.AllKnowAsync(ClusterRules.AdoptionLevel, cancellationToken);
+        bool inherits = old.StoredDisks is not null && request.WithoutDisks != true;
         JobStep[] steps = await StepsAsync(state, old, inherits, cancellationToken);
         return new ReplaceNode(admit, steps) { InheritsDisks = inherits };
     }

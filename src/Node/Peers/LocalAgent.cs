@@ -70,7 +70,6 @@ internal sealed class LocalAgent(
             Orphans = [.. storage.Orphans.Keys.Order(StringComparer.Ordinal)],
             OrphanBytes = storage.Orphans.Values.Sum(),
             MaxReplicas = NodeReplicas.Limit,
-            DecidesRemovals = true,
             Replicas = [.. storage.Replicas.Select(status =>
                 snapshots.TryGetValue(status.Name, out long bytes)
                     ? status with { SnapshotBytes = bytes } : status)],

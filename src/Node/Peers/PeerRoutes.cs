@@ -11,9 +11,7 @@ internal static class PeerRoutes
     /// <summary>Joins the cluster; needs a token.</summary>
     public const string Join = "v1/join";
 
-    /// <summary>
-    /// Like <see cref="Join"/>. An older program lacks it, so it cannot admit a witness as a data node.
-    /// </summary>
+    /// <summary>The same, as a witness of release 0.5 asks for it.</summary>
     public const string JoinAsWitness = "v1/join-as-witness";
 
     public const string Certify = "v1/certify";
@@ -24,9 +22,7 @@ internal static class PeerRoutes
 
     public const string Barrier = "v1/metadata/barrier";
 
-    /// <summary>
-    /// In the query of a command or a barrier: pass it on to the leader. An older program ignores it.
-    /// </summary>
+    /// <summary>In the query of a command or a barrier: pass it on to the leader.</summary>
     public const string Relay = "relay";
 
     public const string Invite = "v1/metadata/invite";

@@ -49,7 +49,6 @@ internal sealed class DiskService(
         DiskRecord disk = RecordOf(request, node, found);
         if (With(node, disk) is { } command)
         {
-            await cluster.NeedLevelAsync(state, CommandLevels.Of(command), cancellationToken);
             CommandAnswer trial = ClusterMachine.Apply(state, command).Answer;
             if (trial.Status != CommandStatus.Done)
             {
@@ -143,9 +142,9 @@ internal sealed class DiskService(
 
         await cluster.UpdateNodeAsync(
             node, now => With(now, DiskIn(now, name) with { IsDraining = true }), cancellationToken);
-        var job = new JobRecord(
-            node, $"{JobRecord.DiskDrainTitle}{name} of node {node}",
-            [.. replicas.Replacements(replica => replica.IsOn(id, name), request)])
+        JobRecord job = JobRecord.Of(
+            JobKind.DiskDrain, node, $"drain of disk {name} of node {node}",
+            [.. replicas.Replacements(replica => replica.IsOn(id, name), request)]) with
         {
             Result = $"disk {name} of node {node} is drained; remove it: " +
                 $"qublk disk remove {name} --node {node}",

@@ -31,7 +31,7 @@ internal static class RemovalRules
             return null;
         }
 
-        if (volume is null || request.Replica > volume.LastReplica || files.WereForgotten)
+        if (volume is null || volume.HasForgotten(request.Replica) || files.WereForgotten)
         {
             return "its volume was deleted, or recovered metadata has forgotten it";
         }

@@ -197,8 +197,7 @@ internal sealed class ReplicaPlan(Goal goal, DueStep due)
     {
         // An exclusion during this change would forget the excluded replicas, so their number is stored.
         if (_volume is { Wanted: { } whole, Policies.Goal: null } && _fresh is not null &&
-            _volume.Configuration.HasVoter(_step.Leaving?.Id ?? 0) &&
-            goal.State.Level >= ClusterRules.PoliciesLevel)
+            _volume.Configuration.HasVoter(_step.Leaving?.Id ?? 0))
         {
             VolumePolicies kept =
                 _volume.Policies with { Goal = new(whole.Replicas.Count, whole.WriteQuorum) };

@@ -41,7 +41,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         }
 
         return await BeginAsync(
-            record, "scrub", new JobStep(JobStepKind.Scrub, record.Id), cancellationToken);
+            JobKind.Scrub, record, "scrub", new JobStep(JobStepKind.Scrub, record.Id), cancellationToken);
     }
 
     public async Task<JobView> AddReplicaAsync(
@@ -49,8 +49,8 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
     {
         VolumeRecord record = await ChangeableAsync(volume, cancellationToken);
         RefuseQuorum(record.WholeGroup.Replicas.Count + 1, request);
-        JobView job =
-            await BeginAsync(record, "new replica", NewReplica(record, null, request), cancellationToken);
+        JobStep step = NewReplica(record, null, request);
+        JobView job = await BeginAsync(JobKind.ReplicaChange, record, "new replica", step, cancellationToken);
         return await EndGoalAsync(record, job);
     }
 
@@ -69,7 +69,8 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
             $"to move it to another node: qublk volume replace-replica {volume} {replica}"), request);
         await GuardSnapshotsAsync(record, replica, request, cancellationToken);
         JobView job = await BeginAsync(
-            record, $"removal of replica {replica}", step, cancellationToken, request.AcceptDamage);
+            JobKind.ReplicaChange, record, $"removal of replica {replica}", step, cancellationToken,
+            request.AcceptDamage);
         return record.IsWanted(replica) ? await EndGoalAsync(record, job) : job;
     }
 
@@ -80,7 +81,8 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         JobStep step = NewReplica(record, ReplicaIn(record, replica), request);
         await GuardSnapshotsAsync(record, replica, request, cancellationToken);
         return await BeginAsync(
-            record, $"{JobRecord.ReplacementTitle}{replica}", step, cancellationToken, request.AcceptDamage);
+            JobKind.ReplicaReplacement, record, $"replacement of replica {replica}", step, cancellationToken,
+            request.AcceptDamage);
     }
 
     public async Task<IReadOnlyList<ReplicaMoveView>> PlanBalanceAsync(CancellationToken cancellationToken)
@@ -123,7 +125,8 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         string result = moves.Count == 0 ? "no move would fill the nodes more evenly"
             : $"moved {Phrase.Count(moves.Count, "replica")}";
         return await jobs.BeginAsync(
-            new JobRecord("nodes", JobRecord.BalanceTitle, steps) { Result = result }, cancellationToken);
+            JobRecord.Of(JobKind.Balance, "nodes", "balance of the nodes", steps) with { Result = result },
+            cancellationToken);
     }
 
     public async Task<JobView> DrainAsync(
@@ -147,7 +150,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
 
         // Attachments go first: on the new node they may be able to read from a local replica.
         JobStep[] steps = [.. JobStep.MovesFrom(state, id), .. Replacements(one => one.Node == id, request)];
-        var job = new JobRecord(node, JobRecord.NodeDrainTitle + node, steps)
+        JobRecord job = JobRecord.Of(JobKind.NodeDrain, node, JobRecord.NodeDrainTitle + node, steps) with
         {
             Result = $"node {node} is drained; remove it: qublk node remove {node}",
         };
@@ -186,7 +189,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
 
     // A new replica that no node can take is refused before anything is recorded.
     private async Task<JobView> BeginAsync(
-        VolumeRecord volume, string what, JobStep step, CancellationToken cancellationToken,
+        JobKind kind, VolumeRecord volume, string what, JobStep step, CancellationToken cancellationToken,
         bool acceptsDamage = false)
     {
         ObservedCluster observed = await cluster.ReadForAsync(volume.Name, cancellationToken);
@@ -196,7 +199,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
             volume = volume.WithFindingOf(observed.AttachmentOf(volume));
         }
 
-        var job = new JobRecord(volume.Name, $"{what} of volume {volume.Name}", [step]);
+        var job = JobRecord.Of(kind, volume, what, step);
         if (step.Kind == JobStepKind.Scrub || jobs.All.Any(running => running.Covers(job)))
         {
             return await jobs.BeginAsync(job, cancellationToken);
@@ -224,7 +227,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         return await jobs.BeginAsync(job, cancellationToken);
     }
 
-    // Reuses a learner that no job looks after, as an older release leaves them behind.
+    // Reuses a learner that no job looks after, with all that it has received.
     private JobStep NewReplica(VolumeRecord volume, ReplicaRecord? leaving, ReplicaRequest request)
     {
         uint? node = request.Node is { } name ? DataNodeIn(cluster.Metadata.State, name).Id : null;

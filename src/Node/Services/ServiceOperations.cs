@@ -119,7 +119,6 @@ internal sealed class ServiceOperations(ClusterAccess cluster)
     private async Task CreateAsync(ServiceRequest request)
     {
         ClusterState state = await cluster.Metadata.ReadAsync();
-        await cluster.NeedLevelAsync(state, ClusterRules.PauseLevel, default);
         var define = new DefineService(request.Name, Version: 0, ServiceRequest.Plain(request));
         RequireAccepted(state, define);
         if (!await new ServiceStarter(cluster, request.Name, define.Definition)

@@ -12,7 +12,7 @@ namespace Ublk.Node.Snapshots;
 /// <summary>The steps that rollbacks, clones, imports and the rounds of standbys share.</summary>
 internal static class RestoreRequests
 {
-    /// <summary>The space of those replicas that answer. A node of an older release does not.</summary>
+    /// <summary>The space of those replicas that answer.</summary>
     public static async Task<ReplicaSpace[]> SpaceOfAsync(
         this ClusterAccess cluster, VolumeRecord volume, SnapshotKey? source = null,
         bool keepsPresent = false)
@@ -47,7 +47,7 @@ internal static class RestoreRequests
         }
         catch (CommandException)
         {
-            // An older release cannot tell, and a node or disk that is out of order fails the next step.
+            // A node or disk that is out of order fails the next step.
             return;
         }
 
@@ -65,12 +65,8 @@ internal static class RestoreRequests
     public static async Task RecordSpanAsync(
         this ClusterAccess cluster, IServedVolume served, VolumeRecord volume, CancellationToken ended)
     {
-        if (await cluster.Node.Levels.AllKnowAsync(ClusterRules.SafeguardsLevel, ended))
-        {
-            StreamPoint end = await served.PositionAsync(holds: false);
-            _ = await cluster.ExecuteAsync(
-                new RecordRestore(volume.Id, new(end.Epoch, end.Sequence, volume.Restore, volume.Filling)),
-                ended);
-        }
+        StreamPoint end = await served.PositionAsync(holds: false);
+        var span = new RestoreSpan(end.Epoch, end.Sequence, volume.Restore, volume.Filling);
+        _ = await cluster.ExecuteAsync(new RecordRestore(volume.Id, span), ended);
     }
 }

@@ -19,10 +19,7 @@ internal sealed class RollbackService(
 
     private async Task<JobView> RollBackAsync(RollbackRequest request, CancellationToken cancellationToken)
     {
-        await _cluster.NeedLevelAsync(
-            await _cluster.Metadata.ReadAsync(cancellationToken),
-            request.IsFull == true ? ClusterRules.SafeguardsLevel : ClusterRules.SnapshotsLevel,
-            cancellationToken);
+        _ = await _cluster.Metadata.ReadAsync(cancellationToken);
         FoundSnapshot[] targets = await Task.WhenAll(request.Snapshots.Select(SnapshotRules.Snapshot).Select(
             async one => (await SnapshotInventory.OfAsync(_cluster, one.Volume, cancellationToken))
                 .Required(one.Volume, one.Name)));
@@ -119,8 +116,7 @@ internal sealed class RollbackService(
                 .Any(replica => replica.Damage is not null);
         RestoreRecord restore = source.NewRestore() with
         {
-            IsFull = (request.IsFull == true || isDamaged) &&
-                await _cluster.Node.Levels.AllowsAsync(ClusterRules.SafeguardsLevel, cancellationToken),
+            IsFull = request.IsFull == true || isDamaged,
             FirstEpoch = volume.Restore is { } begun ? begun.FirstEpoch
                 : volume.Attachment?.Epoch ?? volume.Epoch + 1,
         };

@@ -31,25 +31,12 @@ internal sealed class SnapshotPlanner(
     private readonly WriterLeases _writers = new(cluster, "a snapshot");
     private int _looksForAll;
 
-    /// <summary>Whether the nodes allow snapshots with several copies, which the metadata records.</summary>
-    public bool IsReplicated { get; private set; }
-
     /// <summary>Whether a standby keeps its point. Nobody else cuts its volumes.</summary>
     public bool IsOfStandby { get; init; }
 
     /// <summary>Returns confirmed cuts.</summary>
     public async Task<SnapshotCoordinator> CutAsync(CancellationToken cancellationToken)
     {
-        IsReplicated = isKept &&
-            await cluster.Node.Levels.AllKnowAsync(ClusterRules.SnapshotsLevel, cancellationToken);
-        if (!IsReplicated && request.Copies > 1)
-        {
-            throw new CommandException(ExitCode.Busy,
-                "no snapshot was taken: it can have only one copy until all nodes are known to run release " +
-                "0.3 or later",
-                "see 'qublk upgrade plan'") { Reason = Reasons.OldProgram };
-        }
-
         try
         {
             for (int attempt = 1; ; attempt++)
@@ -158,12 +145,6 @@ internal sealed class SnapshotPlanner(
     {
         ObservedCluster look = inventory.Cluster;
         NodeRecord? writer = volume.Attachment is { } attachment ? look.State.Node(attachment.Node) : null;
-        if (writer is not null && SnapshotInventory.IsOld(look.ReportOf(writer.Id)))
-        {
-            throw Refusal(volume,
-                $"its host {writer.Name} runs release 0.1, which has no snapshots",
-                "see 'qublk upgrade plan'");
-        }
 
         // An attach without a quorum would hold up the node's other attaches for half a minute.
         GroupRecord group = volume.Configuration.Group;
@@ -201,9 +182,9 @@ internal sealed class SnapshotPlanner(
                 : throw Refusal(volume, problem, $"see 'qublk volume explain {volume.Name}'");
         }
 
-        // Only the copies of a replicated snapshot are compared with each other.
+        // Only the copies of a kept snapshot are compared with each other.
         if (volume.IsInDoubt() && volume.ImageDamage().Any(found => found.Replica is null) &&
-            request.Node is null && !(IsReplicated && verdict.Sources is [_, _, ..]))
+            request.Node is null && !(isKept && verdict.Sources is [_, _, ..]))
         {
             throw Refusal(volume,
                 "its replicas differ, and it is not known which is correct",
@@ -232,7 +213,6 @@ internal sealed class SnapshotPlanner(
             return new Candidate(replica.Id, node?.Name ?? $"{replica.Node}")
             {
                 IsOfHost = volume.AttachmentOn(replica.Node) is { IsTemporary: false },
-                IsOld = SnapshotInventory.IsOld(look.ReportOf(replica.Node)),
                 RoomBytes = store?.RoomBytes,
                 Shortage = store?.Shortage,
                 HasLostFiles = look.HasLostFiles(volume, replica),
@@ -240,8 +220,6 @@ internal sealed class SnapshotPlanner(
                 IsInSync = look.PlaceOf(volume, replica)?.Stage == ReplicaStage.InSync &&
                     status is { IsOpen: true, MissingRegions: 0 },
                 IsDamaged = (status?.Damage ?? volume.DamageOf(replica.Id)) is not null,
-                IsLeaving = node?.Standing == NodeStanding.Draining || look.State.Jobs.Any(job =>
-                    job.Steps.Any(step => step.Kind != JobStepKind.StepAside && step.Leaving == replica)),
                 NewestAt = store?.Snapshots
                     .Where(one => one.Record.Replica == new ReplicaName(volume.Id, replica.Id))
                     .Max(one => (DateTimeOffset?)one.Record.TakenAt),
@@ -255,15 +233,14 @@ internal sealed class SnapshotPlanner(
             [
                 .. group.Replicas.Skip(first).Concat(group.Replicas.Take(first))
                     .Select(replica => CandidateOf(ReplicaIn(volume, replica))),
-            ],
-            group.WriteQuorum)
+            ])
         {
-            Volume = volume.Name, IsKept = isKept, AllowsHost = request.Local, Node = request.Node,
-            Copies = IsReplicated ? request.Copies ?? QuorumRule.MaxReplicas : null,
+            Volume = volume.Name, AllowsHost = request.Local, Node = request.Node,
+            Copies = isKept ? request.Copies ?? QuorumRule.MaxReplicas : null,
         };
     }
 
-    // This node is preferred, because another may run an older release.
+    // This node is preferred, because it is known to answer.
     private Task AttachAsync(VolumeRecord volume) => _writers.Of(volume).AttachAsync(
         cluster.Metadata.State.Node(cluster.Node.Identity.Node) is { TakesData: true } own ? own : null);
 }

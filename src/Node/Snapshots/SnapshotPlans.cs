@@ -26,12 +26,9 @@ internal static class SnapshotPlans
             return new End("it has the contents of its snapshot");
         }
 
-        // Another rollback may have begun, and even ended, before this look. Beside older nodes, only its
-        // job shows that.
+        // Another rollback may have begun, and even ended, before this look.
         RestoreRecord last = volume.Restore ??
-            volume.Restored?.LastOrDefault(span => span.Epoch >= own.FirstEpoch)?.Restore ??
-            goal.State.Jobs.SelectMany(job => job.Steps).LastOrDefault(
-                one => one.Volume == volume.Id && one.Restore?.FirstEpoch >= own.FirstEpoch)?.Restore ?? own;
+            volume.Restored?.LastOrDefault(span => span.Epoch >= own.FirstEpoch)?.Restore ?? own;
         if (last.Source != own.Source)
         {
             return new End($"a rollback to snapshot {last.Title} has taken this one's place", ExitCode.Busy);
@@ -81,7 +78,7 @@ internal static class SnapshotPlans
             // A writer that has failed a request may have lost earlier ones.
             if (failure.Code == ExitCode.Failure)
             {
-                await cluster.ReleaseAsync(volume.Name, isOwn: true, ended);
+                await cluster.ReleaseAsync(volume.Name, ended);
             }
 
             throw new CommandException(ExitCode.TimedOut, failure.Message);

@@ -52,19 +52,14 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
     /// <summary>Takes a snapshot that expires, and that gives way when its node's room is used up.</summary>
     public Task CreateScheduledAsync(
         string volume, ScheduledSnapshot snapshot, CancellationToken cancellationToken) => CreateAsync(
-        new SnapshotRequest { Volumes = [volume], Name = snapshot.Name, Local = true }, isScheduled: true,
+        new SnapshotRequest { Volumes = [volume], Name = snapshot.Name }, isScheduled: true,
         cancellationToken, rules: snapshot.Rules);
 
     public async Task<IReadOnlyList<ScheduledSnapshot>> ScheduledAsync(
         string volume, CancellationToken cancellationToken)
     {
         SnapshotInventory inventory = await SnapshotInventory.OfAsync(cluster, volume, cancellationToken);
-        ClusterState state = inventory.Cluster.State;
-
-        // Below that level nothing is recorded, and a volume has only its own schedule.
-        return [.. ScheduledSnapshot.Among(inventory.All.Select(one =>
-            state.Level >= ClusterRules.SnapshotsLevel ? one.Record
-                : one.Record with { Rules = one.Volume.RetentionRules(state) }))];
+        return [.. ScheduledSnapshot.Among(inventory.All.Select(one => one.Record))];
     }
 
     /// <summary>Takes a snapshot of volumes that must stay unused from its cut on.</summary>
@@ -207,11 +202,6 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         SnapshotRequest request, bool isScheduled, CancellationToken cancellationToken,
         bool mustBeUnused = false, bool isOfStandby = false, IReadOnlyList<RetentionRule>? rules = null)
     {
-        if (ClusterRules.BeginsWithDigit(request.Name))
-        {
-            await cluster.NeedLevelAsync(cluster.Metadata.State, ClusterRules.PauseLevel, cancellationToken);
-        }
-
         var planner = new SnapshotPlanner(cluster, request, isKept: true, time) { IsOfStandby = isOfStandby };
         SnapshotCoordinator cut = await planner.CutAsync(cancellationToken);
         if (mustBeUnused && cut.Members.FirstOrDefault(member => !member.IsUnused) is { } used)
@@ -235,7 +225,7 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             copies[0].Stored.Record.Replica.Volume,
             copies[0].Stored.Record.ToSnapshot(
                 copies[0].Stored.Snapshot, [.. copies.Select(one => one.Place)]) with { Rules = rules }))];
-        if (planner.IsReplicated && await TryRecordAsync(made, cut))
+        if (await TryRecordAsync(made, cut))
         {
             await Task.WhenAll(
                 made.Select(one => AwaitSafeAsync(new(one.Volume, one.Snapshot.Id), cancellationToken)));
@@ -274,13 +264,7 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
     {
         try
         {
-            // Only when it is needed, because it raises the cluster's level.
-            int records = cluster.Metadata.State.Volumes.Sum(volume => volume.AllSnapshots.Count);
-            var record = new RecordSnapshots(made, IsAdoption: false)
-            {
-                IgnoresDeleted = records + made.Length > SnapshotRecord.MaxOfCluster &&
-                    await cluster.Node.Levels.AllKnowAsync(ClusterRules.PauseLevel, CancellationToken.None),
-            };
+            var record = new RecordSnapshots(made, IsAdoption: false) { IgnoresDeleted = true };
             return cluster.Metadata.Leader is not null &&
                 await cluster.ExecuteAsync(record, CancellationToken.None) is not null;
         }
@@ -319,11 +303,10 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
 
         // This node's metadata may be old, and a rollback may need the snapshot by now.
         bool isRecorded = found.IsRecorded ||
-            (inventory.Cluster.State.Level >= ClusterRules.SnapshotsLevel &&
-                (await cluster.Metadata.ReadAsync(cancellationToken)).Snapshot(found.Key) is not null);
+            (await cluster.Metadata.ReadAsync(cancellationToken)).Snapshot(found.Key) is not null;
         if (isRecorded)
         {
-            uint[]? absent = await AbsentAsync(inventory.Cluster, found.Volume, cancellationToken);
+            uint[]? absent = AbsentOf(inventory.Cluster, found.Volume);
             _ = await cluster.ExecuteAsync(
                 new DeleteSnapshot(found.Key) { Absent = absent }, cancellationToken);
         }
@@ -335,14 +318,11 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
     }
 
     // The replicas for which a deletion is not to wait, because too many records are waiting already.
-    private async Task<uint[]?> AbsentAsync(
-        ObservedCluster observed, VolumeRecord volume, CancellationToken cancellationToken)
+    private static uint[]? AbsentOf(ObservedCluster observed, VolumeRecord volume)
     {
         uint[] absent = [.. volume.Replicas.Where(one => !observed.ReachesDiskOf(one)).Select(one => one.Id)];
         int waiting = observed.State.Volumes.Sum(one => one.AllSnapshots.Count(record => record.IsDeleted));
-        return absent.Length > 0 && waiting >= SnapshotRecord.MaxUnconfirmed &&
-            await cluster.Node.Levels.AllKnowAsync(ClusterRules.PauseLevel, cancellationToken)
-            ? absent : null;
+        return absent.Length > 0 && waiting >= SnapshotRecord.MaxUnconfirmed ? absent : null;
     }
 
     private async Task<FoundSnapshot> FindAsync(

@@ -1,5 +1,3 @@
-using Ublk.Common;
-
 namespace Ublk.Node.Snapshots;
 
 /// <summary>A voting replica that might take a snapshot.</summary>
@@ -7,9 +5,6 @@ internal sealed record Candidate(uint Replica, string Node)
 {
     /// <summary>Whether the volume's users are on its node.</summary>
     public bool IsOfHost { get; init; }
-
-    /// <summary>Whether its node runs a release without snapshots.</summary>
-    public bool IsOld { get; init; }
 
     /// <summary>What its node may still use for snapshots; null if the node does not answer.</summary>
     public long? RoomBytes { get; init; }
@@ -26,9 +21,6 @@ internal sealed record Candidate(uint Replica, string Node)
 
     public bool IsDamaged { get; init; }
 
-    /// <summary>Whether a job is to remove it, or its node is being emptied.</summary>
-    public bool IsLeaving { get; init; }
-
     /// <summary>When the newest of its snapshots was taken; null if it has none.</summary>
     public DateTimeOffset? NewestAt { get; init; }
 }
@@ -41,30 +33,21 @@ internal sealed record SourceReplicaVerdict(IReadOnlyList<Candidate> Sources, st
 
 /// <summary>Chooses the replicas that take a snapshot.</summary>
 /// <param name="Candidates">The voting replicas. Of equally good ones the first is chosen.</param>
-/// <param name="WriteQuorum">W.</param>
-internal sealed record SourceReplicaChoice(IReadOnlyList<Candidate> Candidates, int WriteQuorum)
+internal sealed record SourceReplicaChoice(IReadOnlyList<Candidate> Candidates)
 {
     /// <summary>The volume's name, for advice.</summary>
     public string Volume { get; init; } = "VOLUME";
 
-    /// <summary>Whether the snapshot is kept; false for a temporary cut.</summary>
-    public bool IsKept { get; init; }
-
-    /// <summary>Whether the host's own replica may take it, if no other can.</summary>
+    /// <summary>Whether the host's own replica may take a temporary cut, if no other can.</summary>
     public bool AllowsHost { get; init; }
 
     /// <summary>A node that must take it; null for any.</summary>
     public string? Node { get; init; }
 
-    /// <summary>
-    /// How many replicas take a snapshot that the metadata records; null for one copy that it does not.
-    /// </summary>
+    /// <summary>How many replicas take a snapshot that is kept; null for a temporary cut.</summary>
     public int? Copies { get; init; }
 
-    // So that disks that snapshots have filled do not cost the quorum.
-    private int MostKeepers => Math.Max(1, Candidates.Count - WriteQuorum);
-
-    private IEnumerable<Candidate> Keepers => Candidates.Where(one => one.NewestAt is not null);
+    private bool IsKept => Copies is not null;
 
     public SourceReplicaVerdict Decide()
     {
@@ -94,15 +77,10 @@ internal sealed record SourceReplicaChoice(IReadOnlyList<Candidate> Candidates, 
 
     private string? ObstacleOf(Candidate one) => one switch
     {
-        { IsOld: true } => "is served by release 0.1, which has no snapshots (see 'qublk upgrade plan')",
         { RoomBytes: null } => "does not answer",
         { HasLostFiles: true } => $"has lost its disk or its files (see 'qublk volume explain {Volume}')",
-        { NewestAt: null } when IsKept && Copies is null && Keepers.Count() >= MostKeepers =>
-            $"may keep no snapshot while {Phrase.And(Keepers.Select(keeper => keeper.Node))} " +
-            $"{(Keepers.Count() == 1 ? "has" : "have")} snapshots of this volume",
-        { IsOfHost: true } when !AllowsHost && Copies is null =>
+        { IsOfHost: true } when !AllowsHost && !IsKept =>
             "is on the volume's host, whose writes it would slow (allow that with --local)",
-        { IsLeaving: true } when IsKept && Copies is null => "is about to be removed",
         { IsDamaged: true } => $"has damaged blocks (repair them with 'qublk volume scrub {Volume}')",
         { RoomBytes: <= 0 } when IsKept => // A temporary cut needs none until the volume is written.
             $"has no space ({one.Shortage ?? "its disk is nearly full, or snapshots are at their limit"})",

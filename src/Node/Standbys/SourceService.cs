@@ -57,21 +57,10 @@ internal sealed class SourceService(ClusterAccess cluster, SnapshotService snaps
     private async Task<IReadOnlyList<SourceView>> DemoteAsync(AdminCall call, SourceRequest request)
     {
         VolumeRecord[] volumes = await NamedAsync(call, request);
-        var demote = new DemoteVolumes(request.Ids);
-        if (await cluster.Node.Levels.AllKnowAsync(ClusterRules.SafeguardsLevel, call.Ended))
+        var demote = new DemoteVolumes(request.Ids)
         {
-            // The metadata would refuse it too, but only after the command has raised the cluster's level.
-            if (Array.Find(volumes, one => one is { Role: SiteRole.Demoted, Successor: null }) is { } early)
-            {
-                throw new CommandException(ExitCode.Busy, StandbyRules.DemotedFor(early.Name, null));
-            }
-
-            demote = demote with
-            {
-                Successors = request.Successors ?? [.. volumes.Select(_ => StandbyRules.UnnamedSuccessor)],
-            };
-        }
-
+            Successors = request.Successors ?? [.. volumes.Select(_ => StandbyRules.UnnamedSuccessor)],
+        };
         _ = await cluster.ExecuteAsync(demote, call.Ended);
         foreach (VolumeRecord volume in volumes.Where(one => one.Role != SiteRole.Demoted))
         {

@@ -21,8 +21,7 @@ internal sealed class StandbyCreation(
 
     public async Task<StandbyRecord> RunAsync(CancellationToken ended)
     {
-        await _cluster.NeedLevelAsync(
-            await _cluster.Metadata.ReadAsync(ended), ClusterRules.StandbyLevel, ended);
+        _ = await _cluster.Metadata.ReadAsync(ended);
         using SourceCluster source = _cluster.Host.Connect(request.Access!);
         IReadOnlyList<SourceView> offered = await source.CallAsync(SourceApi.Sources, Nothing.Value, ended);
         Member[] members = [.. request.Volumes.Zip(

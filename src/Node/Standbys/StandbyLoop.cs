@@ -47,7 +47,7 @@ internal sealed partial class StandbyLoop(
     // Whether an operator has changed or ended the standby since its round began.
     private static bool IsOutdated(StandbyRecord began, StandbyRecord? now) => now is null ||
         now.Policy != began.Policy || now.Access != began.Access || (now.IsSwitching && !began.IsSwitching) ||
-        (began.IsSwitching && !now.IsSwitching && now.WhyNoSwitch() == StandbyRules.CalledOff);
+        (began.IsSwitching && !now.IsSwitching && now.Trouble?.WhyNoSwitch == StandbyRules.CalledOff);
 
     private async Task LookAsync(ClusterState state, CancellationToken ending)
     {
@@ -93,7 +93,7 @@ internal sealed partial class StandbyLoop(
             await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await sites.ReleaseAsync();
             await running;
-            if (standby.Failure() is not null && !standby.IsSwitching)
+            if (standby.Trouble?.Failure is not null && !standby.IsSwitching)
             {
                 Tell(standby, EventKinds.StandbyResumed, "follows its source again");
             }
@@ -118,7 +118,8 @@ internal sealed partial class StandbyLoop(
     private async Task RecordAsync(
         StandbyRecord standby, ulong version, Exception failure, CancellationToken over)
     {
-        string problem = ReleasedTexts.ProblemOfRound(failure);
+        var trouble = StandbyTrouble.Of(failure);
+        string problem = trouble.Failure!;
         if (standby.IsSwitching && ExitCodes.Of(failure) == ExitCode.Busy)
         {
             // The next round shows whether more than the switch is refused.
@@ -126,14 +127,13 @@ internal sealed partial class StandbyLoop(
             return;
         }
 
-        if (version == standby.Version && !standby.IsSwitching &&
-            standby.Problem == ScheduleRules.Fitted(problem))
+        if (version == standby.Version && !standby.IsSwitching && standby.Has(trouble))
         {
             return;
         }
 
-        _ = await _cluster.ExecuteAsync(new ChangeStandby(standby.Id, version) { Problem = problem }, over);
-        if (standby.Failure() is null)
+        _ = await _cluster.ExecuteAsync(new ChangeStandby(standby.Id, version) { Trouble = trouble }, over);
+        if (standby.Trouble?.Failure is null)
         {
             Tell(standby, EventKinds.StandbyFailed, $"cannot follow its source, and tries again: {problem}");
         }

@@ -42,13 +42,13 @@ internal sealed class StandbyService(
     private static string ReasonOf(StandbyRecord standby, string volume)
     {
         string source = StandbyRules.MayBeDemoted(standby.Members.Select(member => member.SourceName));
-        return standby.WhyNoSwitch() switch
+        return standby.Trouble switch
         {
-            StandbyRules.CalledOff => $"{StandbyRules.CalledOff}. {source}",
-            { } refusal => refusal,
-            _ when standby.Problem is null => $"the switch has failed or was called off. {source}",
-            _ when ReleasedTexts.IsRefusalOfDemoted(standby.Problem) => standby.Problem,
-            _ => $"{standby.Problem}. If the source is lost, take the newest point: " +
+            null => $"the switch has failed or was called off. {source}",
+            { WhyNoSwitch: StandbyRules.CalledOff } => $"{StandbyRules.CalledOff}. {source}",
+            { WhyNoSwitch: { } refusal } => refusal,
+            { Reason: Reasons.Demoted, Failure: { } failure } => failure,
+            { Failure: var failure } => $"{failure}. If the source is lost, take the newest point: " +
                 $"qublk standby promote {volume} --force",
         };
     }
@@ -144,12 +144,12 @@ internal sealed class StandbyService(
     {
         StandbyRecord? standby = null;
         await _cluster.UpdateAsync(
-            state => PromotionOfAsync(standby = StandbyIn(state, volume), state, ended), ended);
+            state => Task.FromResult<ClusterCommand?>(PromotionOf(standby = StandbyIn(state, volume), state)),
+            ended);
         return standby!;
     }
 
-    private async Task<ClusterCommand?> PromotionOfAsync(
-        StandbyRecord standby, ClusterState state, CancellationToken ended)
+    private static PromoteStandby PromotionOf(StandbyRecord standby, ClusterState state)
     {
         PromoteStandby promotion = standby.Promotion(state);
         VolumeRecord[] empty = Array.FindAll(standby.VolumesIn(state), standby.HasNothingFor);
@@ -169,14 +169,6 @@ internal sealed class StandbyService(
             };
         }
 
-        // Below the level, only a failed rollback keeps an empty volume from being served.
-        if (promotion.Rollbacks.Count > 0 &&
-            !await _cluster.Node.Levels.AllKnowAsync(ClusterRules.SafeguardsLevel, ended))
-        {
-            return promotion;
-        }
-
-        await _cluster.NeedLevelAsync(state, ClusterRules.SafeguardsLevel, ended);
         return promotion with { AbandonsEmpty = true };
     }
 
@@ -194,7 +186,7 @@ internal sealed class StandbyService(
         {
             try
             {
-                await _cluster.ReleaseAsync(empty.Name, isOwn: true, CancellationToken.None);
+                await _cluster.ReleaseAsync(empty.Name, CancellationToken.None);
                 await operations.Volumes.DeleteVolumeAsync(empty, CancellationToken.None);
             }
             catch (CommandException failure)
@@ -227,7 +219,7 @@ internal sealed class StandbyService(
         }
 
         // The leader ends a writer that stays.
-        await Task.WhenAll(volumes.Select(one => _cluster.ReleaseAsync(one.Name, isOwn: true, ended)))
+        await Task.WhenAll(volumes.Select(one => _cluster.ReleaseAsync(one.Name, ended)))
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return view;
     }

@@ -23,11 +23,12 @@ internal sealed class CancelService(ClusterAccess cluster, JobRegistry jobs)
             await WithdrawAsync(job, state);
         }
 
-        // Each step is ended as one that has failed, which older releases understand too.
+        // Another step may end meanwhile. And below level 19, each command ends only one step.
         while (jobs.Find(id) is { IsRunning: true } now)
         {
             string text = $"{JobRecord.Cancelled}; {ConsequenceOf(job, cluster.Metadata.State)}";
-            _ = await jobs.EndAsync(new(id, now.Ended, text, (int)ExitCode.Failure), CancellationToken.None);
+            var cancel = new EndJobStep(id, now.Ended, text, (int)ExitCode.Failure) { Cancels = true };
+            _ = await jobs.EndAsync(cancel, CancellationToken.None);
         }
 
         if (job.Steps is [{ Kind: JobStepKind.Scrub } scrub] &&

@@ -27,7 +27,7 @@ internal sealed class Chores(ControlOptions options)
     // The former host of a released volume is not fenced, and may write for a moment when it returns.
     private const long ReleasedWholeForMs = 60_000;
 
-    // This node's clock may be the wrong one, and forgetting a failover raises the level for good.
+    // This node's clock may be the wrong one.
     private const long MisdatedMs = 30_000;
 
     private readonly JobBackoff _backoff = new(options.PatienceMs);
@@ -75,32 +75,27 @@ internal sealed class Chores(ControlOptions options)
         }
 
         bool isMisdated = _facts.Leads && HasMisdatedFailover(volume);
-        if (goal.HasHeld(GoalTimer.MisdatedFailover, isMisdated, MisdatedMs) &&
-            !goal.Observed.Nodes.Any(node => node.Level < ClusterRules.PauseLevel))
+        if (goal.HasHeld(GoalTimer.MisdatedFailover, isMisdated, MisdatedMs))
         {
             var forget = new ChangeVolume(volume.Name, volume.Version) { ForgetsFailovers = true };
             return goal.Execute(
                 ActionKind.ForgetFailovers, "forgetting a failover that is dated in the future", forget);
         }
 
-        // Release 0.1 keeps its jobs to itself, so beside it a learner or a writer may have an unknown owner.
-        bool knowsAllWork = _facts.Leads && !goal.Observed.HasJobsElsewhere &&
-            (goal.State.Level >= ClusterRules.JobsLevel ||
-                goal.Observed.Nodes.All(node => node.Level >= ClusterRules.JobsLevel));
         bool IsNeeded(ReplicaRecord replica) =>
             _facts.Jobs.Sum(job => job.Steps.Count(step => step.Names(replica))) >
             steps.Count(one => one.Memory.Outcome is not null && one.Step.Names(replica));
-        var leftovers = new Leftovers(goal, knowsAllWork);
+        var leftovers = new Leftovers(goal, _facts.Leads);
         if ((leftovers.DropLearner(IsNeeded, IsLost) ?? leftovers.EndWriter()) is { } tidying)
         {
             return tidying;
         }
 
         bool isEnding = steps.Any(one => one.Memory.Outcome is not null && one.Index == one.Job.Ended);
-        return _facts.Leads && !isEnding ? NextJob(goal, knowsAllWork, unchangedMs) : null;
+        return _facts.Leads && !isEnding ? NextJob(goal, unchangedMs) : null;
     }
 
-    private Decision? NextJob(Goal goal, bool knowsAllWork, long unchangedMs)
+    private Decision? NextJob(Goal goal, long unchangedMs)
     {
         VolumeRecord volume = goal.Volume;
         long unfinishedMs =
@@ -126,8 +121,8 @@ internal sealed class Chores(ControlOptions options)
 
         if (volume.IsChanging)
         {
-            long limitMs = knowsAllWork ? Leftovers.AbandonedMs : Leftovers.UnknownJobMs;
-            bool isAbandoned = unfinishedMs >= limitMs && !goal.Steps.Any(one => one.Step.ChangesGroup) &&
+            bool isAbandoned = unfinishedMs >= Leftovers.AbandonedMs &&
+                !goal.Steps.Any(one => one.Step.ChangesGroup) &&
                 (volume.Attachment is not null || unchangedMs >= Goal.GoneMs);
             return mayWork && isAbandoned ? Begin(goal, JobRecord.Finish(volume)) : null;
         }
@@ -170,11 +165,6 @@ internal sealed class Chores(ControlOptions options)
         if (!IsAtRest(volume))
         {
             return volume.IsPaused ? "the volume is paused" : "the volume is not filled yet";
-        }
-
-        if (observed.Nodes.FirstOrDefault(node => node.Level < ClusterRules.JobsLevel) is { } old)
-        {
-            return $"the volume is detached, and node {old.Name} runs release 0.1";
         }
 
         DetachedLag lag = observed.LagOf(volume);
@@ -280,9 +270,9 @@ internal sealed class Chores(ControlOptions options)
 
     private Decision Change(Goal goal, UpkeepStep next)
     {
-        var job = new JobRecord(
-            goal.Volume.Name, $"{JobRecord.UpkeepTitle}{next.What} of volume {goal.Volume.Name}",
-            [next.Step]);
+        var job = JobRecord.Of(
+            next.Step.IsLeavingLost ? JobKind.Rebuild : JobKind.Policy, goal.Volume, $"automatic {next.What}",
+            next.Step);
         Decision? obstacle =
             next.Obstacle is { } reason ? new Wait(reason, null) : _backoff.PauseOf(job, _facts.NowMs);
         if (next.Step.Kind == JobStepKind.AddReplica)
@@ -300,8 +290,8 @@ internal sealed class Chores(ControlOptions options)
     private Decision Scrub(Goal goal)
     {
         VolumeRecord volume = goal.Volume;
-        JobRecord job =
-            new(volume.Name, JobRecord.ScrubTitle + volume.Name, [new(JobStepKind.Scrub, volume.Id)]);
+        var job = JobRecord.Of(
+            JobKind.ScheduledScrub, volume, "automatic scrub", new(JobStepKind.Scrub, volume.Id));
         if (!volume.Replicas.All(goal.Round.Budget.IsIdle))
         {
             return new Wait("the scheduled scrub waits until other work on its disks has ended", null);

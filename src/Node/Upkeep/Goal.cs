@@ -17,7 +17,7 @@ internal sealed record PlanRound(
 /// <param name="Index">The number of steps before it, ended ones too.</param>
 internal sealed record DueStep(JobRecord Job, int Index, GoalMemory Memory)
 {
-    // Older releases do not record that the replica was lost.
+    // A job that was stored by 0.3 or older does not say that the replica was lost.
     public JobStep Step { get; } = Job.Kind is JobKind.Rebuild or JobKind.NodeReplacement
         ? Job.Steps[Index - Job.Ended] with { IsLeavingLost = true } : Job.Steps[Index - Job.Ended];
 }
@@ -192,7 +192,7 @@ internal sealed record Goal(
         return Act(
             ActionKind.LeaveHost,
             $"leaving node {State.Node(host)?.Name}, which does not reach enough replicas",
-            (operations, ended) => operations.Cluster.ReleaseAsync(Volume.Name, isOwn: true, ended));
+            (operations, ended) => operations.Cluster.ReleaseAsync(Volume.Name, ended));
     }
 
     private async Task<CommandException?> AttachAsync(

@@ -13,7 +13,6 @@ internal enum GoalTimer
     Detached,
     CutOffHost,
     TemporaryWriter,
-    NoResync,
     ReadyToScrub,
     LeavingReplicaGone,
     SuccessorAway,

@@ -5,14 +5,11 @@ using Ublk.Replication.Primary;
 namespace Ublk.Node.Upkeep;
 
 /// <summary>Removes the learners and temporary attachments that ended work has left on a volume.</summary>
-/// <param name="knowsAllWork">False if a job may exist that this node does not see.</param>
-internal sealed class Leftovers(Goal goal, bool knowsAllWork)
+/// <param name="leads">False on a former leader, which removes only what its own jobs have left.</param>
+internal sealed class Leftovers(Goal goal, bool leads)
 {
     /// <summary>Longer than a command needs between two of its steps.</summary>
     public const long AbandonedMs = 10_000;
-
-    /// <summary>Longer than a job of release 0.1 needs between two of its steps.</summary>
-    public const long UnknownJobMs = 60_000;
 
     private const string Detaching = "ending a temporary attachment";
 
@@ -21,9 +18,6 @@ internal sealed class Leftovers(Goal goal, bool knowsAllWork)
     /// <param name="isNeeded">Whether a step without an outcome names a replica.</param>
     public Decision? DropLearner(Func<ReplicaRecord, bool> isNeeded, Func<ReplicaRecord, bool> isLost)
     {
-        bool isOwnerless = knowsAllWork ||
-            (goal.HasHeld(GoalTimer.NoResync, !goal.IsResyncing(), UnknownJobMs) &&
-            goal.UnchangedMs(GoalTimer.VolumeVersion, _volume.Version) >= UnknownJobMs);
         foreach (ReplicaRecord learner in _volume.Replicas.Where(one => !_volume.IsWanted(one.Id)))
         {
             if (isNeeded(learner))
@@ -34,7 +28,7 @@ internal sealed class Leftovers(Goal goal, bool knowsAllWork)
 
             // Recovered metadata may have forgotten that a learner got a vote. Only its files can tell.
             bool mayGo = goal.Memory.Learner == learner.Id || isLost(learner) ||
-                (isOwnerless && goal.Observed.ReportOf(learner.Node) is not null);
+                (leads && goal.Observed.ReportOf(learner.Node) is not null);
             if (mayGo && !_volume.IsChanging && !goal.Observed.LagOf(_volume).IsAheadOfMetadata)
             {
                 return CopyGate.DropLearner(goal, learner);
@@ -49,13 +43,12 @@ internal sealed class Leftovers(Goal goal, bool knowsAllWork)
         bool isDead = goal.Writer is null or { Stage: PrimaryStage.Ended };
         bool isHeld = goal.Steps.Count > 0 || goal.Observed.HoldersOf(_volume).Any();
         long forMs = goal.UnchangedMs(GoalTimer.TemporaryWriter, (_volume.Attachment?.Epoch, isDead, isHeld));
-        if (_volume.Attachment is not { IsTemporary: true } attachment ||
-            !(knowsAllWork || goal.Memory.HadWriter))
+        if (_volume.Attachment is not { IsTemporary: true } attachment || !(leads || goal.Memory.HadWriter))
         {
             return null;
         }
 
-        // Older releases name no holders, so only what a job has used ends at once.
+        // A holder's report may be late, so only what a job has used ends at once.
         bool isUnused = !isHeld && (goal.Memory.HadWriter || forMs >= AbandonedMs);
         if (isDead)
         {
@@ -70,6 +63,6 @@ internal sealed class Leftovers(Goal goal, bool knowsAllWork)
         bool isSpent = _volume.Unavailability is null && goal.Writer!.FilledBytes > 0 &&
             goal.Steps.All(one => one.Step.Kind != JobStepKind.Restore);
         return !isUnused && !isSpent ? null : goal.Act(ActionKind.Detach, Detaching, (operations, ended) =>
-            operations.Cluster.ReleaseAsync(_volume.Name, isOwn: true, ended));
+            operations.Cluster.ReleaseAsync(_volume.Name, ended));
     }
 }

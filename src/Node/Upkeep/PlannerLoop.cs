@@ -110,15 +110,14 @@ internal sealed partial class PlannerLoop(ClusterOperations operations, StepPlan
     private UpkeepFacts Collect()
     {
         ClusterState state = _cluster.Metadata.State;
-        JobRecord[] jobs = [.. operations.Jobs.AllIn(state)];
         NodeRecord[] expected = [.. state.Nodes.Where(node => node.Maintenance is null)];
         var facts = new UpkeepFacts(
-            state, _cluster.Metadata.IsLeader, jobs,
+            state, _cluster.Metadata.IsLeader, state.Jobs,
             [.. expected.Select(node => node.Id).Where(_cluster.Node.Control.IsLost)],
             [.. expected.SelectMany(
                 node => _cluster.Node.Control.BadDisksOf(node.Id), (node, disk) => (node.Id, disk))],
             _nowMs, time.GetUtcNow().ToUnixTimeMilliseconds());
-        _planner.Collect(facts, jobs.Where(operations.Jobs.IsDueHere));
+        _planner.Collect(facts, state.Jobs.Where(operations.Jobs.IsDueHere));
         return facts;
     }
 

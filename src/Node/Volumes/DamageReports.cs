@@ -12,12 +12,12 @@ internal static class DamageReports
         scrub is not { IsRunning: false, BlocksNotRepaired: > 0 } ? null
             : new(Replica: null, $"a scrub could not repair {4 * scrub.BlocksNotRepaired} KiB");
 
-    /// <summary>Adds what only the writer knows, as it does beside a node of an older release.</summary>
+    /// <summary>Adds what only the writer knows, as it does without a metadata leader.</summary>
     public static VolumeRecord WithFindingOf(this VolumeRecord volume, AttachmentReport? writer) =>
         writer?.Scrub.Finding() is { } found ? volume with { Damage = [found, .. volume.Damage ?? []] }
             : volume;
 
-    /// <summary>Nothing is stored without a metadata leader, or beside a node of an older release.</summary>
+    /// <summary>Nothing is stored without a metadata leader.</summary>
     public static async Task ReportDamageAsync(
         this IClusterMetadata metadata, ILogger log, VolumeRecord volume, IEnumerable<DamageRecord> found,
         IEnumerable<DamageRecord> cleared)

@@ -179,7 +179,8 @@ internal sealed partial class NodeReplicas
         ReplicaIdentity identity = IdentityOf(request, _metadata.State);
         Superblock? there = await Task.Run(() => ReplicaStore.TryReadSuperblock(image));
 
-        // Recovered metadata may give out a number again. An interrupted format leaves an image without data.
+        // Metadata that was restored without a recovery may give out a number again. An interrupted format
+        // leaves an image without data.
         if (image != ImageOn(disk, request.Name) ||
             (there is { } other ? other.Identity != identity : DiskSurvey.AllocatedBytesOf(image) > 0))
         {

@@ -36,9 +36,6 @@ public sealed partial class ReplicaCut : IFrozenImage
     /// <inheritdoc/>
     public ChangeMark Mark => _table.Mark;
 
-    /// <inheritdoc cref="ChangeTable.UntaggedMark"/>
-    public ChangeMark UntaggedMark => _table.UntaggedMark;
-
     private Loop Loop => _driver.Replica.Loop;
 
     /// <inheritdoc/>

@@ -28,10 +28,7 @@ internal sealed record ChangeTable(
     public ChangeRecord Blocks { get; init; } = new();
 
     /// <summary>The moment.</summary>
-    public ChangeMark Mark => UntaggedMark with { First = TaggedFirst(History.Length - 1) };
-
-    /// <summary>The moment as programs without tags name it.</summary>
-    public ChangeMark UntaggedMark => new(Volume, History[^1].Epoch, History[^1].Sequence, Sequence);
+    public ChangeMark Mark => new(Volume, History[^1].Epoch, TaggedFirst(History.Length - 1), Sequence);
 
     /// <summary>The regions that were ever written; all others read as zeros.</summary>
     public List<ByteRange> Written() => NewerThan(0, new ChangeRecord());

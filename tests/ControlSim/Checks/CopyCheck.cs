@@ -41,8 +41,8 @@ internal sealed class CopyCheck(World world) : Check
         ModelReplica[] had = GroupOf(cluster, old), has = GroupOf(cluster, now);
         bool IsUndamaged(ModelReplica one) => (one.Damage ?? old.DamageOf(one.Name.Replica)) is null;
 
-        // A move may not count on the absence of its source. The jobs beside release 0.1 are not seen here.
-        bool isMove = has.Except(had).Any() && before.Jobs.Count > 0;
+        // A move may not count on the absence of its source.
+        bool isMove = has.Except(had).Any();
         ModelReplica[] gone = [.. had.Except(has).Where(IsUndamaged).Where(
             one => IsKnownSound(one) || (isMove && !_writtenOff.Contains(one) && !one.Disk.IsLost))];
         int staying = had.Intersect(has).Where(IsUndamaged).Count(IsSound);

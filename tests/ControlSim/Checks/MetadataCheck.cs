@@ -2,14 +2,14 @@ using System.Text.Json;
 
 namespace Ublk.ControlSim;
 
-/// <summary>A node's state is the log's at that revision, and no failover shuts a node out.</summary>
+/// <summary>A node's state is the log's at that revision, and an upgrade shuts no node out.</summary>
 internal sealed class MetadataCheck(World world) : Check
 {
     private const string Changes = "metadata as changes", Whole = "metadata as a whole";
-    private const string Joined = "failovers in one command";
+    private const string Joined = "failovers in one command", Raised = "level raised";
 
     /// <summary>What some histories must reach.</summary>
-    public static string[] Paths { get; } = [Changes, Whole, Joined];
+    public static string[] Paths { get; } = [Changes, Whole, Joined, Raised];
 
     /// <param name="received">Null if the node has refused the changes.</param>
     public void OnReceived(Daemon daemon, ViewReply reply, ClusterState? received, ClusterState committed)
@@ -28,17 +28,30 @@ internal sealed class MetadataCheck(World world) : Check
 
     public override void OnCommit(Cluster cluster, ClusterState before, ClusterCommand command)
     {
-        if (command is not FailOverVolumes)
+        if (command is FailOverVolumes { Parts.Count: > 1 } or RaiseLevel)
         {
-            return;
+            _ = world.Reached.Add(command is RaiseLevel ? Raised : Joined);
         }
 
-        _ = world.Reached.Add(Joined);
-        if (cluster.Hosts.Find(host => host.IsMember && host.Level < cluster.State.Level) is { } older)
+        int needed = CommandLevels.IsNew(command) ? ClusterRules.Level : cluster.State.Level;
+        if (cluster.Hosts.Find(host => host.IsMember && host.Level < needed) is { } older)
         {
-            world.Fail("older node shut out", $"{older.Name} does not know the command of a failover");
+            world.Fail("older node shut out", $"{older.Name} cannot follow {command.GetType().Name}");
+        }
+
+        // Below this release's level, only the title tells these.
+        if (command is BeginJob { Job: { StoredKind: not null } job } &&
+            (ReleasedTexts.KindOfJob(job.Title), ReleasedTexts.ReplicaOfJob(job.Title)) !=
+            (job.Kind, job.Replica))
+        {
+            world.Fail("misleading title", $"'{job.Title}' is not that of a job of the kind {job.Kind}");
         }
     }
+
+    public override IEnumerable<Failure> Unsettled(Cluster cluster) =>
+        cluster.State.Level < ClusterRules.Level && cluster.Hosts.Where(host => host.IsMember)
+            .All(host => host is { Level: ClusterRules.Level, IsLost: false, Unreached.Count: 0 })
+            ? [new("level never rises", "all nodes are upgraded")] : [];
 
     private static byte[] JsonOf(ClusterState state) =>
         JsonSerializer.SerializeToUtf8Bytes(state, MetadataJson.Default.ClusterState);

@@ -49,7 +49,7 @@ internal sealed class NumberCheck(World world) : Check
                     "unasked number", $"{volume.Name} has {count} replicas, which nobody has asked for");
             }
 
-            if (volume.LastReplica > MostReplicasMade)
+            if (volume.LastReplica % SkipRevisions.ReplicaNumbers > MostReplicasMade)
             {
                 world.Fail("restless replicas", $"{volume.Name} has got its replica {volume.LastReplica}");
             }

@@ -1,4 +1,3 @@
-using System.Text.Json;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Replication.State;
 
@@ -43,8 +42,6 @@ internal sealed class Cluster
     public List<Host> Hosts { get; } = [];
 
     public Cluster Other => World.Clusters.Single(one => one != this);
-
-    public bool HasOlderNode => Hosts.Exists(host => host.Level < ClusterRules.Level);
 
     /// <summary>Whether its filesystems have reflinks; null if some have.</summary>
     public bool? SharesBlocks { get; }
@@ -122,10 +119,11 @@ internal sealed class Cluster
         Hosts.ForEach(host => host.Kill());
         _ = Voters.RemoveAll(voter => voter != survivor);
         States.Add(old);
-        _ = Commit(new SkipRevisions(old.Revision + SkipRevisions.Farthest));
+        var skip = new SkipRevisions(old.Revision + SkipRevisions.Farthest);
+        _ = Commit(isOnlyRestored ? skip : CommandLevels.At(State.Level, skip));
         foreach (ClusterCommand stop in isOnlyRestored ? [] : ClusterRecovery.StopsOf(State))
         {
-            _ = Commit(stop);
+            _ = Commit(CommandLevels.At(State.Level, stop));
         }
 
         Hosts.ForEach(host => host.Saved = State);
@@ -167,16 +165,15 @@ internal sealed class Cluster
     public CommandAnswer Commit(ClusterCommand command)
     {
         ClusterState before = State;
-        if (command.VolumeId is { } id &&
-            CommandSubject.Of(Encode(command)) is { Volume: { } name, Version: null } &&
-            before.Volume(name)?.Id != id)
+        if (command.Level < ClusterRules.Level &&
+            ClusterMachine.RefusalOfNamesake(before, command) is { } refusal)
         {
-            return new() { Status = CommandStatus.NotFound, Problem = $"volume {name} was deleted" };
+            return refusal;
         }
 
         (ClusterState after, CommandAnswer answer) = World.UsesJson
-            ? ClusterMachine.Apply(before, Encode(command)) : ClusterMachine.Apply(before, command);
-        World.Trace?.Invoke($"  log {Name}: {Traces.Brief(Encode(command))} {answer.Problem}");
+            ? ClusterMachine.Apply(before, command.Encode()) : ClusterMachine.Apply(before, command);
+        World.Trace?.Invoke($"  log {Name}: {Traces.Brief(command.Encode())} {answer.Problem}");
         if (!ReferenceEquals(after, before))
         {
             States.Add(after);
@@ -193,9 +190,6 @@ internal sealed class Cluster
 
         return answer;
     }
-
-    private static byte[] Encode(ClusterCommand command) =>
-        JsonSerializer.SerializeToUtf8Bytes(command, MetadataJson.Default.ClusterCommand);
 
     private void Apply(ClusterCommand command, CommandAnswer answer)
     {

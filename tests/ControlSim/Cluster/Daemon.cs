@@ -94,7 +94,7 @@ internal sealed class Daemon : IClusterHost, IClusterNode
         StatusTimeout = TimeSpan.FromMilliseconds(300),
         Control = new ControlOptions
         {
-            RebuildMs = Cluster.RebuildMs, UnheardMs = 6000, SingleFailovers = Host.Id == 1 ? 1 : 0,
+            RebuildMs = Cluster.RebuildMs, UnheardMs = 6000,
         },
     };
 
@@ -192,7 +192,7 @@ internal sealed class Daemon : IClusterHost, IClusterNode
     public async Task BeginAsync(NodeRequest request, CancellationToken cancellationToken)
     {
         Daemon voter = World.Random.Pick(Cluster.Voters.Where(host => host.IsUp)).Daemon!;
-        var planner = new JoinPlanner(voter.Log, voter.Addresses, voter.Log.Levels, voter.Rpcs);
+        var planner = new JoinPlanner(voter.Log, voter.Addresses, voter.Rpcs);
         var join = new PeerJoinRequest("", "", Host.Name, Host.Address, "", "")
         {
             Level = Host.Level, Replaces = request.Replaces is not null, IsWitness = request.IsWitness,

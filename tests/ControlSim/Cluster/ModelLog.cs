@@ -10,17 +10,13 @@ internal sealed class ModelLog : INodeMetadata
     private readonly Daemon _daemon;
     private readonly Cluster _cluster;
     private readonly NewestState _newest;
+    private readonly LevelGate _gate;
 
     public ModelLog(Daemon daemon)
     {
         (_daemon, _cluster, _newest) = (daemon, daemon.Cluster, new NewestState(daemon.Host.Saved));
         Voters = [.. _cluster.Voters.Select(voter => voter.Address)];
-        Levels = new LevelQuery(
-            this,
-            (address, ended) => daemon.Network.CallAsync(
-                _cluster.HostAt(address), 2000, (peer, _) => Task.FromResult(peer.Host.Level),
-                _ => NoLeader(), ended),
-            daemon.Addresses, daemon.Time);
+        _gate = new LevelGate(this, daemon.Addresses, AskLevelAsync);
     }
 
     public ClusterState State => _newest.State;
@@ -35,8 +31,6 @@ internal sealed class ModelLog : INodeMetadata
 
     public LogFault? LogFault => _daemon.Host.HasFailedLog && _cluster.Voters.Contains(_daemon.Host)
         ? new("its log cannot be written", IsLost: false) : null;
-
-    public LevelQuery Levels { get; }
 
     public void Learn(ClusterState state)
     {
@@ -96,14 +90,6 @@ internal sealed class ModelLog : INodeMetadata
         ? ProposeAsync(_daemon.Host, Decided(command), cancellationToken)
         : Task.FromException<CommandAnswer>(NoLeader());
 
-    public Task<CommandAnswer> ProposeHereAsync(
-        ReadOnlyMemory<byte> command, CancellationToken cancellationToken = default) => IsLeader
-        ? SendAsync(
-            _daemon.Host,
-            Decided(JsonSerializer.Deserialize(command.Span, MetadataJson.Default.ClusterCommand)!),
-            cancellationToken)
-        : Task.FromException<CommandAnswer>(NoLeader());
-
     public Task<ulong> BarrierHereAsync(CancellationToken cancellationToken = default) =>
         _cluster.IsLedBy(_daemon) ? Task.FromResult(State.Revision) : Task.FromException<ulong>(NoLeader());
 
@@ -126,15 +112,13 @@ internal sealed class ModelLog : INodeMetadata
     // The watch of a node that does not vote, at one voter after the other.
     private ClusterState Receive(ClusterState state)
     {
-        // Now and then its revision has other contents than the log's, as after a restore or a downgrade.
+        // Now and then its revision has other contents than the log's, as after a restore.
         bool isForked = state.Revision % 7 == 0 && State.Volumes.Count > 0;
         ClusterState known = !isForked ? State
             : State with { Volumes = [State.Volumes[0] with { Epoch = 1 }, .. State.Volumes.Skip(1)] };
         Host voter = _cluster.Voters[(int)(state.Revision % (ulong)_cluster.Voters.Count)];
-        bool areNew = Math.Min(voter.Level, _daemon.Host.Level) >= ClusterRules.ScaleLevel;
         var reply = ViewReply.Of(
-            new MetadataView(state, Voters, Leader),
-            voter.Daemon?.Log._newest.Find(areNew ? StateMark.Of(known) : null));
+            new MetadataView(state, Voters, Leader), voter.Daemon?.Log._newest.Find(StateMark.Of(known)));
         if (_cluster.World.UsesJson)
         {
             reply = JsonSerializer.Deserialize(
@@ -162,15 +146,11 @@ internal sealed class ModelLog : INodeMetadata
         throw NoLeader();
     }
 
-    private async Task<CommandAnswer> ProposeAsync(Host to, ClusterCommand command, CancellationToken ended)
-    {
-        if (await Levels.ProblemOfAsync(CommandLevels.Of(command), ended) is { } problem)
-        {
-            return new() { Status = CommandStatus.Refused, Problem = problem, Reason = Reasons.OldProgram };
-        }
+    private Task<int?> AskLevelAsync(string address, CancellationToken ended) =>
+        Task.FromResult(_cluster.HostAt(address) is { Daemon: not null } host ? host.Level : (int?)null);
 
-        return await SendAsync(to, command, ended);
-    }
+    private Task<CommandAnswer> ProposeAsync(Host to, ClusterCommand command, CancellationToken ended) =>
+        _gate.PassAsync(command, passed => SendAsync(to, passed, ended), ended);
 
     private async Task<CommandAnswer> SendAsync(Host to, ClusterCommand command, CancellationToken ended)
     {

@@ -14,6 +14,17 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
         Name = "stop", PrepareAsync = disk => disk.Host.Daemon?.StopAsync() ?? Task.CompletedTask,
     };
 
+    /// <summary>Restarts a daemon with this release.</summary>
+    public static Fault Upgrade { get; } = Stop with
+    {
+        Name = "upgrade",
+        Strike = disk =>
+        {
+            disk.Host.Level = ClusterRules.Level;
+            return Kill.Strike(disk);
+        },
+    };
+
     public static Fault Link { get; } = new("break a link", disk =>
     {
         Host other = PartnerOf(disk.Host);
@@ -150,13 +161,11 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
         return null;
     }
 
-    // The loss of a majority needs a recovery, which is a verb. The model of the log cannot replace a voter
-    // of release 0.1.
+    // The loss of a majority needs a recovery, which is a verb.
     private static Action? LoseNode(ModelDisk disk)
     {
         Cluster cluster = disk.Host.Cluster;
         if (cluster.Voters.Count(one => one != disk.Host && one is { IsLost: false, IsMember: true }) >= 2 &&
-            disk.Host.Level > 0 &&
             LeavesACopy(cluster, other => other.Host == disk.Host && !other.OutlivesHost))
         {
             disk.Host.Lose();

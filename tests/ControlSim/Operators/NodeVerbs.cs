@@ -82,7 +82,7 @@ internal static class NodeVerbs
 
     private static ModelDisk UsedAddedDisk(Step step) => step.Random.Pick(step.Cluster.Hosts
         .Select(host => host.Disks[1])
-        .Where(disk => disk is { IsLost: false, Replicas.Count: > 0 } && !step.Cluster.HasOlderNode));
+        .Where(disk => disk is { IsLost: false, Replicas.Count: > 0 }));
 
     private static Task MountElsewhereAsync(ModelDisk disk) => new Fault("mount elsewhere", _ =>
     {

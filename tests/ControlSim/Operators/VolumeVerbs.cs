@@ -66,12 +66,11 @@ internal static class VolumeVerbs
     public static async Task CreateAsync(Step step)
     {
         int nodes = step.State.Nodes.Count(node => node.TakesReplicas);
-        bool mayRelease = step.Cluster.Hosts.TrueForAll(host => host.Level >= ClusterRules.ReleaseLevel);
         var request = new VolumeRequest
         {
             Name = FreeName(step), SizeBytes = 4 * Block.Bytes, HasChecksums = step.Random.OneIn(3),
             Replicas = Math.Min(nodes, step.Random.Pick([1, 2, 2, 3, 3, 3, 5])),
-            Failover = (FailoverPolicy)step.Random.Next(mayRelease ? 3 : 2),
+            Failover = (FailoverPolicy)step.Random.Next(3),
         };
         await step.AchieveAsync(
             VolumeApi.CreateVolume, request,

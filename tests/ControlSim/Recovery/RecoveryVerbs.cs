@@ -11,9 +11,9 @@ internal static class RecoveryVerbs
         new("metadata recover during a copy", 2, step => step.InterruptAsync(CopyAsync, RecoverAsync)),
     ];
 
-    /// <summary>Where an operator may recover. A pause needs today's release everywhere.</summary>
+    /// <summary>Where an operator may recover.</summary>
     public static IEnumerable<Host> SurvivorsIn(Cluster cluster) =>
-        cluster.Voters.Where(voter => voter is { IsLost: false, IsMember: true } && !cluster.HasOlderNode);
+        cluster.Voters.Where(voter => voter is { IsLost: false, IsMember: true });
 
     private static Task CopyAsync(Step step) =>
         VolumeVerbs.ReplaceReplicaAsync(step, step.Random.Pick(step.Volume.Replicas).Id, node: null);

@@ -31,6 +31,12 @@ internal sealed class History(World world, Profile profile)
     private async Task PlayAsync()
     {
         await PrepareAsync();
+        foreach (Host older in world.Clusters.SelectMany(cluster => cluster.Hosts)
+            .Where(host => host.Level < ClusterRules.Level && !_random.OneIn(3)))
+        {
+            world.Watch(StrikeAsync(Fault.Upgrade, older.Cluster, older.Disks[0]));
+        }
+
         Verb[] verbs =
         [
             .. SomeOf(profile.Verbs, 2, 10).Concat(SomeOf(profile.OwnVerbs, 1, 4))
@@ -80,15 +86,16 @@ internal sealed class History(World world, Profile profile)
             int nodes = profile.Clusters > 1 ? 3 : _random.Next(profile.LeastNodes, 6);
             bool hasWitness = _random.OneIn(profile.WitnessOneIn);
             var made = new Cluster(world, $"{(char)('a' + number)}", nodes, hasWitness);
-            if (_random.OneIn(10))
+            if (_random.OneIn(4))
             {
-                _random.Pick(made.Hosts).Level =
-                    Math.Max(made.State.Level, _random.Pick(profile.OlderLevels));
+                _random.Pick(made.Hosts).Level = ClusterRules.PreviousLevel;
+            }
+            else
+            {
+                _ = made.Commit(CommandLevels.At(made.State.Level, new RaiseLevel()));
             }
 
-            bool hasDisks = made.Hosts.TrueForAll(host => host.Level >= ClusterRules.PoliciesLevel);
-            foreach (NodeRecord node in
-                made.State.Nodes.Where(one => hasDisks && !one.IsWitness && _random.OneIn(2)))
+            foreach (NodeRecord node in made.State.Nodes.Where(one => !one.IsWitness && _random.OneIn(2)))
             {
                 var extra = new DiskRecord("extra", "/extra") { Class = _random.OneIn(4) ? null : "fast" };
                 _ = made.Commit(new SetDisks(node.Id, node.Version, [.. node.Disks, extra]));
@@ -129,7 +136,7 @@ internal sealed class History(World world, Profile profile)
     }
 
     // Right after a commit, work is between two of its steps.
-    private async Task StrikeAsync(Fault fault, Cluster cluster)
+    private async Task StrikeAsync(Fault fault, Cluster cluster, ModelDisk? target = null)
     {
         world.Faults++;
         Task late = world.Time.DelayAsync(_random.Next(6000));
@@ -140,7 +147,7 @@ internal sealed class History(World world, Profile profile)
 
         await world.Time.DelayAsync(_random.Next(_random.Pick([3, 30, 1000])));
         int longestMs = profile.IsStormy ? 25_000 : _random.Pick([1000, 8000, 8000, 30_000]);
-        await fault.RunAsync(Fault.TargetIn(cluster), _random.Next(longestMs));
+        await fault.RunAsync(target ?? Fault.TargetIn(cluster), _random.Next(longestMs));
         world.Faults--;
     }
 
@@ -149,13 +156,6 @@ internal sealed class History(World world, Profile profile)
         while (world.Faults > 0)
         {
             await world.Time.DelayAsync(500);
-        }
-
-        // Beside release 0.1, the cluster leaves detached volumes alone. So that node is upgraded now.
-        if (world.Clusters[0].Hosts.Find(host => host.Level < ClusterRules.JobsLevel) is { } old)
-        {
-            old.Level = ClusterRules.Level;
-            await Fault.Kill.RunAsync(old.Disks[0], lastsMs: 1000);
         }
 
         // Some histories go on for a while, to see whether the cluster stays at rest.

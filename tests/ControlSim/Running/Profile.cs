@@ -6,10 +6,7 @@ internal sealed record Profile(string Name, Verb[] Verbs)
     public static Profile[] All { get; } =
     [
         new("replicas", [.. VolumeVerbs.Replicas, .. VolumeVerbs.Attachments]),
-        new("nodes", [.. VolumeVerbs.Replicas, .. NodeVerbs.All])
-        {
-            OlderLevels = [0, ClusterRules.WitnessLevel],
-        },
+        new("nodes", [.. VolumeVerbs.Replicas, .. NodeVerbs.All]),
         new("moves", VolumeVerbs.Moves) { Faults = Fault.Mostly("kill", "pull disk"), IsStormy = true },
         new("damage", [.. VolumeVerbs.Replicas, .. VolumeVerbs.Attachments, .. NodeVerbs.All])
         {
@@ -88,9 +85,6 @@ internal sealed record Profile(string Name, Verb[] Verbs)
 
     /// <summary>Whether it has few commands, and long faults that come in pairs.</summary>
     public bool IsStormy { get; init; }
-
-    /// <summary>In some histories, one node announces one of these.</summary>
-    public int[] OlderLevels { get; init; } = [ClusterRules.StandbyLevel];
 
     /// <summary>Those that it has beside the usual ones.</summary>
     public Fault[] Faults { get; init; } = [];

@@ -163,7 +163,6 @@ internal sealed class ContentsCheck(World world) : Check
     }
 
     // The operator is warned of an unfinished resync or round, and that a kept volume may be partly written.
-    // Older releases remember no restore.
     private void OnLoss(Cluster cluster, VolumeRecord volume)
     {
         ModelReplica best = CopyCheck.GroupOf(cluster, volume)
@@ -172,7 +171,7 @@ internal sealed class ContentsCheck(World world) : Check
         bool isWarned = !best.IsWhole || _keptAsItIs.Contains(volume.Id) ||
             (_keptInEpoch.TryGetValue(volume.Id, out ulong kept) && best.Position.Epoch <= kept) ||
             (volume.Common is { } last && best.Position.Sequence < SnapshotRules.Mark(last.OwnMark).Sequence);
-        if (!isWarned && !cluster.HasOlderNode && !_states[volume.Id].Exists(one => one.Contents == left))
+        if (!isWarned && !_states[volume.Id].Exists(one => one.Contents == left))
         {
             world.Fail("mixture accepted", $"{volume.Name} goes on with {left}, which it never held");
         }

@@ -31,7 +31,7 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
     public void Map(RpcRoutes routes)
     {
         var reconciler =
-            new CopyReconciler(this, Copier, daemon.Log, daemon.Log.Levels, daemon.Host.Id, daemon.Time);
+            new CopyReconciler(this, Copier, daemon.Log, daemon.Host.Id, daemon.Time);
         Leases.Map(routes);
         Copier.Map(routes);
         WriterSide.MapCuts(routes, volume => daemon.Served(volume.Name, volume.Id), daemon.Log);
@@ -41,11 +41,7 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
             Leases.IsRead(Required(one => one.Id == request.Id)) && request.SparesRead
                 ? throw new CommandException(ExitCode.Busy, "the snapshot is being read")
                 : DropAsync(request.Id, EventKinds.SnapshotDeleted, "was deleted"));
-        if (daemon.Host.Level >= ClusterRules.SafeguardsLevel)
-        {
-            routes.Map(SnapshotRpcs.Space, (query, _) => Task.FromResult(SpaceOf(query)));
-        }
-
+        routes.Map(SnapshotRpcs.Space, (query, _) => Task.FromResult(SpaceOf(query)));
         daemon.World.Watch(RunAsync());
 
         // Histories without snapshots are spared its look at each commit.

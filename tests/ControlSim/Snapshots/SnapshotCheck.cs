@@ -213,10 +213,10 @@ internal sealed class SnapshotCheck(World world) : Check
             step.FreshIn(volume)?.IsOn(disk.Host.Id, disk.Name) == true);
     }
 
-    // Writes are admitted against the space that a node tells of. One of an older release does not.
+    // Writes are admitted against the space that a node tells of.
     private bool CouldBeAsked(ModelDisk disk, long sinceMs) =>
-        disk.Host.Level >= ClusterRules.SafeguardsLevel && disk.FilledAtMs < sinceMs &&
-        _awayAtMs.GetValueOrDefault(disk) < sinceMs && world.ConfusedUntilMs < sinceMs;
+        disk.FilledAtMs < sinceMs && _awayAtMs.GetValueOrDefault(disk) < sinceMs &&
+        world.ConfusedUntilMs < sinceMs;
 
     private bool IsNews(long ms) => world.NowMs - ms < NoticeMs || world.NowMs < world.ConfusedUntilMs;
 

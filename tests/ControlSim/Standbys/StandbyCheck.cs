@@ -110,7 +110,7 @@ internal sealed class StandbyCheck(World world) : Check
         where standby.IsSwitching || (receivedAtMs <= world.Check<SnapshotCheck>().LastFaultMs &&
             standby.Members.All(member => CanFollow(cluster, member)))
         select new Failure(
-            standby.IsSwitching ? "switch never ends" : "standby never follows", $"{standby.Problem}");
+            standby.IsSwitching ? "switch never ends" : "standby never follows", $"{standby.Trouble}");
 
     // A round waits until a write quorum keeps the last point, even if the volume can do with fewer. It
     // also needs room for that point, and a source that can be read and has no other successor.

@@ -196,13 +196,13 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
         })];
         return new NodeReport
         {
-            Node = Host.Id, Version = CommandLevels.ReleaseOf(Host.Level), Level = Host.Level, Disks = disks,
+            Node = Host.Id, Version = $"0.{Host.Level}", Level = Host.Level, Disks = disks,
             FreeBytes = disks.Sum(disk => disk.FreeBytes), TotalBytes = disks.Sum(disk => disk.TotalBytes),
             PromisedBytes = disks.Sum(disk => disk.PromisedBytes),
             DiskProblem =
                 disks.All(disk => disk.Problem is not null) ? disks.FirstOrDefault()?.Problem : null,
             CertificateExpiresAt = daemon.Time.GetUtcNow().AddDays(90),
-            HasDevices = Host.HasDevices, DecidesRemovals = true, NvmePaths = daemon.Volumes.NvmePaths,
+            HasDevices = Host.HasDevices, NvmePaths = daemon.Volumes.NvmePaths,
             Control = daemon.Control.Notes,
             BrokenLinks = daemon.Control.BrokenLinks, LogProblem = daemon.Log.LogFault?.Problem,
             Attachments = [.. daemon.Volumes.All.Where(one => only is null || one.Id == only.Volume)

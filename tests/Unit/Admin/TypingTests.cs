@@ -115,17 +115,12 @@ public sealed class TypingTests
         Assert.EndsWith(text, Assert.Throws<CommandException>(() => Settings(json)).Message);
 
     [Theory]
-    [InlineData("monday", ClusterRules.SnapshotsLevel)]
-    [InlineData("2027-01-02", ClusterRules.PauseLevel)]
-    public void ASnapshotThatOlderProgramsRefuseWaitsForThem(string name, int level)
+    [InlineData("monday")]
+    [InlineData("2027-01-02")]
+    public void ASnapshotsNameMayBeginWithADigit(string name)
     {
         Assert.Null(ClusterRules.ProblemOfSnapshotName(name));
         Assert.NotNull(ClusterRules.ProblemOfSnapshotName($"{name}/.."));
-        var snapshot = new SnapshotRecord
-        {
-            Id = "", Name = name, TakenAt = default, SizeBytes = 0, Mark = "", Digest = "", Copies = [],
-        };
-        Assert.Equal(level, CommandLevels.Of(new RecordSnapshots([new("", snapshot)], IsAdoption: false)));
     }
 
     private static NodeSettings Settings(string json)

@@ -33,16 +33,7 @@ public sealed class ManyFailoversTests
         Assert.Equal(CommandStatus.Conflict, answer.Parts![1].Status);
         Assert.Equal("v11", Assert.Single(_world.State.Volumes, volume => volume.Attachment!.Node == 3).Name);
         Assert.Distinct(_world.State.Volumes.Select(volume => volume.Version));
-        Assert.Equal(ClusterRules.ScaleLevel, _world.State.Level);
     }
-
-    [Theory]
-    [InlineData(ClusterRules.ScaleLevel, false, FailOverVolumes.MaxParts)]
-    [InlineData(ClusterRules.ScaleLevel, true, 1)]
-    [InlineData(ClusterRules.StandbyLevel, false, 1)]
-    public void TheyShareACommandUnlessThatMayShutTheNodeOut(int level, bool wasStopped, int expected) =>
-        Assert.Equal(
-            expected, PlanAfter(BeatOf(3) with { Level = level, IsPausing = wasStopped }).ActionsPerCommand);
 
     [Fact]
     public void TheCommandHoldsOnlyFailovers()

@@ -107,7 +107,7 @@ public sealed class PlannerObstacleTests
     {
         _world.Done(new BeginMaintenance(1, 0, []));
         JobStep last = new(JobStepKind.StepAside, _world.V.Id) { Leaving = new(1, "", Node: 1, Place: 0) };
-        _world.Done(new BeginJob(new("a", JobRecord.MaintenanceTitle + "a", [last]) { ChecksStop = true }));
+        _world.Done(new BeginJob(new("a", "maintenance of node a", [last]) { ChecksStop = true }));
         _broken.Add(new(2, 3));
         Assert.Equal(
             "waiting, because without node a, the metadata would lose its majority: the link between nodes " +

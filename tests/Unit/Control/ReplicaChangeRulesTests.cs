@@ -32,5 +32,5 @@ public sealed class ReplicaChangeRulesTests
     }
 
     private string? ObstacleOf(JobStep asked, JobStep automatic) => ReplicaChangeRules.ObstacleOf(
-        _volume, asked, [new JobRecord(_volume.Name, JobRecord.UpkeepTitle + "change", [automatic])]);
+        _volume, asked, [JobRecord.Of(JobKind.Policy, _volume, "change", automatic)]);
 }

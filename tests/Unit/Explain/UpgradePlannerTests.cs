@@ -26,7 +26,7 @@ public sealed class UpgradePlannerTests
     }
 
     [Theory]
-    [InlineData(0, "0.1.0+a", "gamma")]
+    [InlineData(ClusterRules.PreviousLevel, "0.1.0+a", "gamma")]
     [InlineData(ClusterRules.Level, "0.0.9+a", "gamma")]
     [InlineData(ClusterRules.Level, "0.1.0+other", "beta")]
     public void TheNextNodeIsTheFirstThatIsBehind(int level, string version, string next)
@@ -34,7 +34,11 @@ public sealed class UpgradePlannerTests
         UpgradeView plan = PlanOf(Healthy, node => node.Name == "gamma"
             ? node with { Level = level, Version = version } : node with { Version = "0.1.0+a" });
         Assert.Equal(next, plan.Next);
-        Assert.All(plan.Abilities, one => Assert.Equal(level == 0 ? ["gamma"] : [], one.HeldBackBy));
+        Assert.All(plan.Abilities, one =>
+        {
+            Assert.Equal(one.Level > level ? ["gamma"] : [], one.HeldBackBy);
+            Assert.Equal(one.Level < ClusterRules.Level, one.IsAvailable);
+        });
     }
 
     [Fact]
@@ -75,7 +79,6 @@ public sealed class UpgradePlannerTests
         Assert.All(PlanOf(Healthy, jobs: [job]).Restarts,
             one => Assert.Equal("qublk job 4", Assert.Single(one.Obstacles).Command));
         Assert.True(PlanOf(Healthy, jobs: [job with { Stage = JobStage.Failed }]).IsSafe);
-        Assert.False(PlanOf(Healthy, progress: [new(4, "scrubbing", 0.5)]).IsSafe);
     }
 
     [Fact]
@@ -157,8 +160,7 @@ public sealed class UpgradePlannerTests
         ' ', PlanOf(story).Restarts.Single(one => one.Node == node).Obstacles.Select(one => one.Code));
 
     private static UpgradeView PlanOf(
-        FactsBuilder story, Func<NodeView, NodeView>? change = null, JobView[]? jobs = null,
-        JobProgressReport[]? progress = null)
+        FactsBuilder story, Func<NodeView, NodeView>? change = null, JobView[]? jobs = null)
     {
         NodeView[] nodes =
         [
@@ -172,8 +174,8 @@ public sealed class UpgradePlannerTests
             Volumes = [], Jobs = jobs ?? [],
         };
         var fates = new WhatIfView(false, [new("alpha", true, [new("db", WhatIfOutcome.Stops, "stops")])]);
-        UpgradeView plan = new UpgradePlanner(
-            cluster, [new(story.Facts with { Nodes = nodes })], fates, progress ?? []).Plan();
+        UpgradeView plan =
+            new UpgradePlanner(cluster, [new(story.Facts with { Nodes = nodes })], fates).Plan();
         Assert.All(plan.Restarts.SelectMany(one => one.Obstacles),
             one => Assert.Empty(AdvisedCommands.ComplaintsOf(one.Command)));
         return plan;

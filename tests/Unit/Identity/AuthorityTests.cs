@@ -5,7 +5,6 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Testing;
 using Ublk.Tests.Unit.Metadata;
 using Ublk.Wire.Ids;
-using Ublk.Wire.Security;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Identity;
@@ -126,28 +125,6 @@ public sealed class AuthorityTests : IDisposable
         Assert.True(AuthorityLine.IsIssuedBy(newest, old.Now, []));
     }
 
-    // Older programs verify against the one root that they were given, and ignore its dates.
-    [Fact]
-    public void AnOlderProgramTakesWhatIsIssuedNow()
-    {
-        _time.Offset = TimeSpan.FromMinutes(-30);
-        using X509Certificate2 issued = IssuedBy(_first);
-        using var root = X509Certificate2.CreateFromPem(_first.CertificatePem);
-        using var path = new X509Chain { ChainPolicy = ChainPolicies.Only([root], []) };
-        path.ChainPolicy.VerificationFlags = X509VerificationFlags.IgnoreNotTimeValid;
-        Assert.True(path.Build(issued));
-    }
-
-    [Fact]
-    public void NothingIsReplacedThatAnOlderProgramWouldNotKnow()
-    {
-        NodeLevel[] all = [new("a", true, 1), new("b", true, 1), new("c", true, 1), new("d", false, 1)];
-        Assert.Null(CommandLevels.ProblemOf(all, 1));
-        Assert.Null(CommandLevels.ProblemOf([.. all, new("e", false, null)], 1));
-        Assert.Contains("does not answer", CommandLevels.ProblemOf([.. all, new("e", true, null)], 1));
-        Assert.Contains("e runs an older program", CommandLevels.ProblemOf([.. all, new("e", false, 0)], 1));
-    }
-
     [Fact]
     public void ConcurrentAuthorityReplacementsConflict()
     {
@@ -156,14 +133,12 @@ public sealed class AuthorityTests : IDisposable
         world.Not(CommandStatus.Invalid, "incomplete authority",
             new ReplaceAuthority("certificate", new("x", "")));
         world.Not(CommandStatus.Conflict, "meanwhile", new ReplaceAuthority("another", next));
-        Assert.Equal(0, world.State.Level);
         world.Done(new ReplaceAuthority("certificate", next));
         ulong revision = world.State.Revision;
         world.Done(new ReplaceAuthority("certificate", next));
         world.Not(
             CommandStatus.Conflict, "meanwhile", new ReplaceAuthority("certificate", new("x", "y")));
-        Assert.Equal((next, ClusterRules.AuthorityLevel, revision),
-            (world.State.Authority, world.State.Level, world.State.Revision));
+        Assert.Equal((next, revision), (world.State.Authority, world.State.Revision));
     }
 
     // A node that has just started does not lead yet.

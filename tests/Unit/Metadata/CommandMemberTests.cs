@@ -1,4 +1,4 @@
-using Ublk.Common;
+using System.Runtime.CompilerServices;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Tests.Unit.Tidy;
 using Xunit;
@@ -9,16 +9,6 @@ namespace Ublk.Tests.Unit.Metadata;
 public sealed class CommandMemberTests
 {
     private const string ReleasedFile = "tests/Unit/Metadata/released-members.txt";
-
-    // The new members that need no level, each with the reason.
-    private static readonly Dictionary<string, string> s_droppable = new(StringComparer.Ordinal)
-    {
-        ["AttachmentRecord.service"] = "It is set only once a service has raised the level.",
-        ["EndJobStep.atMs"] = "No command's effect depends on it.",
-        ["JobRecord.endedAtMs"] = "No command's effect depends on it.",
-        ["JobRecord.checksStop"] = "A level would keep an upgrade from using maintenance.",
-        ["RestoreRecord.group"] = "Without it, each restore counts as a single one.",
-    };
 
     private static readonly HashSet<string> s_released = new(
         from line in File.ReadLines(Repository.Full(ReleasedFile))
@@ -36,36 +26,29 @@ public sealed class CommandMemberTests
     ];
 
     [Fact]
-    public void EveryNewMemberAndValueHasTheLevelOfThisRelease()
+    public void TheGateKnowsEveryNewMemberAndValue()
     {
-        string release = Version.Parse(ProgramVersion.Text.Split('+')[0]).ToString(2);
         string[] unguarded =
         [
             .. from one in s_samples
-               let added = one.Sample.Names.FirstOrDefault(name => !s_released.Contains(name))
-               where added is not null && !s_droppable.ContainsKey(added)
-               where CommandLevels.ReleaseOf(one.Sample.LevelAs(one.Command)) != release
+               where !one.Sample.Names.All(s_released.Contains)
+               where !CommandLevels.IsNew(one.Sample.As(one.Command))
                select $"{one.Command.Name}: {string.Join(" > ", one.Sample.Names)}",
         ];
         Assert.True(
             unguarded.Length == 0,
-            $"Give these a level of release {release} in CommandLevels.Listed. If an older voter may drop " +
-            $"one, give the reason in {nameof(s_droppable)}. If a release has it, add it to " +
-            $"{ReleasedFile}.\n{string.Join('\n', unguarded)}");
+            $"Add these to CommandLevels.IsNew, or to {ReleasedFile} if the previous release has them.\n" +
+            string.Join('\n', unguarded));
     }
 
-    // The first match in the table wins, so a line that stands too low is hidden by others.
     [Fact]
-    public void NoMemberLowersTheLevelOfAnother() => Assert.Empty(
-        from one in s_samples
-        let level = one.Sample.LevelAs(one.Command)
-        join other in s_samples on one.Command equals other.Command
-        where one.Sample.Names[0] != other.Sample.Names[0]
-        let both = one.Sample.With(other.Sample)
-        where both.LevelAs(one.Command) < level
-        select $"{one.Command.Name} {both.Json} has a level below {level}");
+    public void TheGateKnowsEveryNewKind() => Assert.All(
+        s_samples.Select(one => one.Command).Distinct().Where(
+            kind => !s_released.Any(name => name.StartsWith($"{kind.Name}.", StringComparison.Ordinal))),
+        kind => Assert.True(
+            CommandLevels.IsNew((ClusterCommand)RuntimeHelpers.GetUninitializedObject(kind))));
 
     [Fact]
-    public void EveryListedMemberExists() => Assert.Empty(s_released.Concat(s_droppable.Keys)
-        .Except(s_samples.SelectMany(one => one.Sample.Names), StringComparer.Ordinal));
+    public void EveryListedMemberExists() => Assert.Empty(
+        s_released.Except(s_samples.SelectMany(one => one.Sample.Names), StringComparer.Ordinal));
 }

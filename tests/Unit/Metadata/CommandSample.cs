@@ -47,12 +47,8 @@ internal sealed record CommandSample(string[] Names, string Json)
         };
     }
 
-    /// <summary>The sample with the member of another one too.</summary>
-    public CommandSample With(CommandSample other) =>
-        new([.. Names, .. other.Names], $"{Json[..^1]},{other.Json[1..]}");
-
-    public int LevelAs(Type command) =>
-        CommandLevels.Of((ClusterCommand)JsonSerializer.Deserialize(Json, s_options.GetTypeInfo(command))!);
+    public ClusterCommand As(Type command) =>
+        (ClusterCommand)JsonSerializer.Deserialize(Json, s_options.GetTypeInfo(command))!;
 
     private static string ValueOf(Type type) => Type.GetTypeCode(type) switch
     {

@@ -1,5 +1,3 @@
-using System.Text;
-using System.Text.Json;
 using Ublk.ControlPlane.Metadata;
 using Xunit;
 
@@ -177,48 +175,10 @@ public sealed class ExclusionTests
         JobRecord job = MaintenanceJob.Of(_world.State, _world.State.Node(2)!, []);
         Assert.Equal([JobStepKind.MoveVolume, JobStepKind.StepAside], job.Steps.Select(step => step.Kind));
         Assert.Contains("volume v is on one replica", job.Result);
-        Assert.Equal(ClusterRules.WitnessLevel, CommandLevels.Of(new BeginJob(job)));
 
         job = MaintenanceJob.Of(_world.State, _world.State.Node(2)!, ["v"]);
         Assert.DoesNotContain("one replica", job.Result);
-        Assert.Equal(ClusterRules.JobsLevel, CommandLevels.Of(new BeginJob(job)));
     }
-
-    [Fact]
-    public void CommandsWithWitnessFieldsNeedTheWitnessLevel()
-    {
-        var configure = new Configure("v", 1, V.Configuration);
-        var attach = new AttachVolume("v", 1, 1, 0, 0);
-        var admit = new AdmitNode("t", "", 0, ClusterWorld.Candidate("x"));
-        ClusterCommand[] plain =
-            [configure, attach, admit, new ChangeVolume("v", 1), ClusterWorld.Volume("w", 1)];
-        ClusterCommand[] newer =
-        [
-            configure with { Wanted = s_both }, attach with { Configuration = 1 },
-            admit with { Node = admit.Node with { IsWitness = true } },
-            new ChangeVolume("v", 1) { Degrade = DegradePolicy.Auto },
-            ClusterWorld.Volume("w", 1) with { Degrade = DegradePolicy.Auto }, _world.Exclusion(2),
-            new UnlatchVolume("v", 1),
-        ];
-        Assert.All(newer, command => Assert.Equal(ClusterRules.WitnessLevel, CommandLevels.Of(command)));
-        Assert.All(plain, command => Assert.Equal(0, CommandLevels.Of(command)));
-        Assert.All(
-            plain, command => NamesNothingNew(Encoding.UTF8.GetString(CommandLevels.Encode(command))));
-        Assert.DoesNotContain("\"configuration\"", Encoding.UTF8.GetString(CommandLevels.Encode(attach)));
-    }
-
-    [Fact]
-    public void AClusterWithoutWitnessFeaturesIsStoredAsBefore()
-    {
-        ClusterWorld plain = ClusterWorld.WithVolume();
-        plain.Done(new SkipRevisions(plain.State.Revision + 100));
-        Assert.Equal(0, plain.State.Level);
-        NamesNothingNew(JsonSerializer.Serialize(plain.State, MetadataJson.Default.ClusterState));
-    }
-
-    private static void NamesNothingNew(string json) => Assert.All(
-        ["witness", "degrade", "wanted", "latched", "exclude", "whole", "takesData"],
-        word => Assert.DoesNotContain(word, json, StringComparison.OrdinalIgnoreCase));
 
     // Returns the number of steps.
     private int Change(Func<GroupRecord, GroupRecord> change)

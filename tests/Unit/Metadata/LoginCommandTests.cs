@@ -13,13 +13,8 @@ public sealed class LoginCommandTests
     private readonly ClusterWorld _world = Of(1);
 
     [Fact]
-    public void AClusterWithoutLoginsIsStoredAsBefore()
-    {
+    public void AnUnknownLoginCannotBeRevoked() =>
         _world.Not(CommandStatus.NotFound, "there is no login grafana", new RevokeLogin("grafana"));
-        string stored = JsonSerializer.Serialize(_world.State, MetadataJson.Default.ClusterState);
-        Assert.DoesNotContain("logins", stored, StringComparison.Ordinal);
-        Assert.Equal(0, _world.State.Level);
-    }
 
     [Fact]
     public void ALoginRaisesTheLevelForGoodAndReachesEveryNode()
@@ -30,7 +25,6 @@ public sealed class LoginCommandTests
         Assert.Equal([s_login], JsonSerializer.Deserialize(sent, MetadataJson.Default.ClusterState)!.Logins);
         _world.Done(new RevokeLogin("grafana"));
         Assert.Empty(_world.State.Logins);
-        Assert.Equal(ClusterRules.LoginsLevel, _world.State.Level);
     }
 
     [Fact]
@@ -67,14 +61,4 @@ public sealed class LoginCommandTests
     }
 
     // An older release stored the state, or passed it on, without the members that it does not know.
-    [Fact]
-    public void ACopyWithoutLoginsIsMendedAtTheSameRevision()
-    {
-        _world.Done(new AddLogin(s_login));
-        ClusterState stripped = _world.State with { RecordedLogins = null };
-        var newest = new NewestState(stripped);
-        newest.Offer(_world.State.WithoutSecrets(), isWhole: false);
-        newest.Offer(stripped, isWhole: false);
-        Assert.Equal([s_login], newest.State.Logins);
-    }
 }

@@ -30,16 +30,23 @@ internal sealed class MetadataTestCluster : IAsyncDisposable
     public TestNode First => _nodes[0];
 
     /// <summary>A cluster of running nodes, with the proper number of voters.</summary>
-    public static async Task<MetadataTestCluster> OfAsync(int nodes)
+    /// <param name="isOld">Whether its commands pass no gate so far, so that it has level 0.</param>
+    public static async Task<MetadataTestCluster> OfAsync(int nodes, bool isOld = false)
     {
         var cluster = new MetadataTestCluster();
         TestNode first = cluster.NewNode();
         await first.StartAsync(isFirst: true);
-        await first.DoneAsync(new MakeCluster(Id(0xc1), Authority, first.Specification));
-        await first.DoneAsync(new AddToken(new TokenRecord("t", Hash("secret"), long.MaxValue, 100)));
+        await Wait.UntilAsync(() => first.Metadata.IsLeader, "the first node does not lead");
+        Task<CommandAnswer> DoAsync(TestNode node, ClusterCommand command) =>
+            isOld ? first.Metadata.ProposeHereAsync(command.Encode()) : node.DoneAsync(command);
+
+        await DoAsync(first, new MakeCluster(Id(0xc1), Authority, first.Specification));
+        await DoAsync(first, new AddToken(new TokenRecord("t", Hash("secret"), long.MaxValue, 100)));
         for (int i = 1; i < nodes; i++)
         {
-            _ = await cluster.JoinAsync();
+            TestNode node = cluster.NewNode();
+            await node.StartAsync();
+            await DoAsync(node, new AdmitNode("t", Hash("secret"), 1, node.Specification));
         }
 
         int voters = nodes < 3 ? 1 : 3;

@@ -30,7 +30,6 @@ public sealed class OldAgeCommandTests
             state = ClusterMachine.Apply(state, remove).State;
         }
 
-        Assert.Equal(ClusterRules.PauseLevel, state.Level);
         Assert.Equal(state.Nodes.Skip(3).Select(node => node.Id), book.Contacts.Select(one => one.Node));
     }
 

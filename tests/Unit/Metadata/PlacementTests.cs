@@ -69,7 +69,6 @@ public sealed class PlacementTests
 
         world.Done(new ChangeCluster(1.1));
         Assert.Equal([1u, 2], Choose(world.State, rooms, 2));
-        Assert.Equal(ClusterRules.SettingsLevel, world.State.Level);
         world.Not(CommandStatus.Invalid, "overcommit of 0.5", new ChangeCluster(0.5));
     }
 

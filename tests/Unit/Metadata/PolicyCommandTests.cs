@@ -28,7 +28,6 @@ public sealed class PolicyCommandTests
         VolumePolicies read =
             JsonSerializer.Deserialize(Stored, MetadataJson.Default.ClusterState)!.Volume("v")!.Policies;
         Assert.Equal((all, "x"), (read with { Labels = null }, read.LabelOf("a.io/Tier")));
-        Assert.Equal(ClusterRules.PoliciesLevel, _world.State.Level);
         Set(new VolumePolicies());
         Assert.DoesNotContain("policies", Stored, StringComparison.Ordinal);
     }

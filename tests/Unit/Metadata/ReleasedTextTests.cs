@@ -11,27 +11,28 @@ namespace Ublk.Tests.Unit.Metadata;
 public sealed class ReleasedTextTests
 {
     [Theory]
-    [InlineData("new replica of volume db", "replica-change;db;;")]
-    [InlineData("removal of replica 2 of volume db", "replica-change;db;;2")]
-    [InlineData("replacement of replica 12 of volume node", "replica-replacement;node;;12")]
-    [InlineData("scrub of volume db", "scrub;db;;")]
-    [InlineData("rollback of node to node@noon, after job 3", "rollback;;;")]
-    [InlineData("clone of copy from db@noon", "clone;;;")]
-    [InlineData("drain of node beta", "node-drain;;beta;")]
-    [InlineData("drain of disk fast of node beta", "disk-drain;;beta;")]
-    [InlineData("maintenance of node beta", "maintenance;;beta;")]
-    [InlineData("replacement of node beta", "node-replacement;;beta;")]
-    [InlineData("balance of the nodes", "balance;;;")]
-    [InlineData("catch-up of volume db", "catch-up;db;;")]
-    [InlineData("unfinished change of volume db", "unfinished-change;db;;")]
-    [InlineData("rebuild of replica 3 of volume db", "rebuild;db;;3")]
-    [InlineData("automatic rebuild of replica 3 of volume db", "rebuild;db;;3")]
-    [InlineData("automatic scrub of volume db", "scheduled-scrub;db;;")]
-    [InlineData("automatic addition of a replica of volume db", "policy;db;;")]
-    public void AStoredJobIsDescribedByItsTitle(string title, string expected)
+    [InlineData("new replica of volume db", "replica-change", null)]
+    [InlineData("removal of replica 2 of volume db", "replica-change", 2u)]
+    [InlineData("replacement of replica 12 of volume node", "replica-replacement", 12u)]
+    [InlineData("scrub of volume db", "scrub", null)]
+    [InlineData("rollback of node to node@noon, after job 3", "rollback", null)]
+    [InlineData("clone of copy from db@noon", "clone", null)]
+    [InlineData("drain of node beta", "node-drain", null)]
+    [InlineData("drain of disk fast of node beta", "disk-drain", null)]
+    [InlineData("maintenance of node beta", "maintenance", null)]
+    [InlineData("replacement of node beta", "node-replacement", null)]
+    [InlineData("balance of the nodes", "balance", null)]
+    [InlineData("catch-up of volume db", "catch-up", null)]
+    [InlineData("unfinished change of volume db", "unfinished-change", null)]
+    [InlineData("rebuild of replica 3 of volume db", "rebuild", 3u)]
+    [InlineData("automatic rebuild of replica 3 of volume db", "rebuild", 3u)]
+    [InlineData("automatic scrub of volume db", "scheduled-scrub", null)]
+    [InlineData("automatic addition of a replica of volume db", "policy", null)]
+    public void AStoredJobIsDescribedByItsTitle(string title, string kind, uint? replica)
     {
-        (string? node, string? volume, uint? replica) = ReleasedTexts.SubjectsOfJob(title);
-        Assert.Equal(expected, $"{ValueWords.Of(ReleasedTexts.KindOfJob(title))};{volume};{node};{replica}");
+        var job = new JobRecord("db", title, []);
+        Assert.Equal((kind, replica), (ValueWords.Of(job.Kind), job.Replica));
+        Assert.Equal(JobKind.Clone, (job with { StoredKind = JobKind.Clone }).Kind);
     }
 
     [Fact]
@@ -46,14 +47,15 @@ public sealed class ReleasedTextTests
     public void ARoundKeepsItsLackOfSpaceWhateverItsWords()
     {
         static string? ReasonOf(Exception failure) =>
-            ReleasedTexts.ReasonOfRound(ScheduleRules.Fitted(ReleasedTexts.ProblemOfRound(failure)));
+            ReleasedTexts.TroubleOf(ScheduleRules.Fitted(ReleasedTexts.TextOf(StandbyTrouble.Of(failure))))
+                .Reason;
         var late = new CommandException(ExitCode.Failure, new string('x', 5000) + " no space")
         {
             Reason = Reasons.NoSpace,
         };
         Assert.Equal(Reasons.NoSpace, ReasonOf(late));
         Assert.Equal(Reasons.NoSpace, ReasonOf(new IOException("Disk quota exceeded", Errno.EDQUOT)));
-        Assert.Equal(Reasons.NoSpace, ReleasedTexts.ReasonOfRound("No space left on device"));
+        Assert.Equal(Reasons.NoSpace, ReleasedTexts.TroubleOf("No space left on device").Reason);
         Assert.Null(ReasonOf(new CommandException(ExitCode.TimedOut, "the source does not answer")));
     }
 
@@ -63,8 +65,7 @@ public sealed class ReleasedTextTests
     [InlineData("it did not switch: db is in use. An earlier round failed: why", "db is in use", "why")]
     public void AStandbyStoresTwoProblemsInOneText(string stored, string? whyNoSwitch, string? failure)
     {
-        Assert.Equal((whyNoSwitch, failure), ReleasedTexts.SplitProblems(stored));
-        Assert.Equal(
-            stored, whyNoSwitch is null ? failure : ReleasedTexts.JoinProblems(whyNoSwitch, failure));
+        var trouble = new StandbyTrouble(failure, Reason: null) { WhyNoSwitch = whyNoSwitch };
+        Assert.Equal((trouble, stored), (ReleasedTexts.TroubleOf(stored), ReleasedTexts.TextOf(trouble)));
     }
 }

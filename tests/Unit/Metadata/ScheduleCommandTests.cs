@@ -19,13 +19,7 @@ public sealed class ScheduleCommandTests
     private string Stored => JsonSerializer.Serialize(_world.State, MetadataJson.Default.ClusterState);
 
     [Fact]
-    public void AClusterWithoutSchedulesIsStoredAsBefore()
-    {
-        Assert.DoesNotMatch("(?i)schedule|backup|filling|level", Stored);
-        Assert.DoesNotContain("filling", System.Text.Encoding.UTF8.GetString(
-            CommandLevels.Encode(ClusterWorld.Volume("w", 1))), StringComparison.Ordinal);
-        Assert.True(ScheduleRules.IsSettled(Volume, null));
-    }
+    public void AVolumeWithoutSchedulesIsSettled() => Assert.True(ScheduleRules.IsSettled(Volume, null));
 
     [Fact]
     public void EverythingSurvivesBeingStored()
@@ -45,7 +39,6 @@ public sealed class ScheduleCommandTests
         Assert.Equal(
             (full, new(24, 7, 4), Volume.Backups),
             (read.BackupSchedule, read.SnapshotSchedule, read.Backups));
-        Assert.Equal(ClusterRules.BackupsLevel, _world.State.Level);
     }
 
     [Theory]
@@ -139,7 +132,6 @@ public sealed class ScheduleCommandTests
     {
         CreateVolume create = ClusterWorld.Volume("w", 1, 2, 3) with { Filling = "/disk.img" };
         _world.Done(create);
-        Assert.Equal(ClusterRules.BackupsLevel, _world.State.Level);
         _world.Not(CommandStatus.Refused, "not ready", new EndFilling("w", create.Id));
         _world.Done(new ChangeVolume("w", _world.Version("w")) { Standing = VolumeStanding.Ready });
         var attach = new AttachVolume("w", 1, 11, 0, 0) { Nbd = "/a" };

@@ -1,4 +1,3 @@
-using System.Text.Json;
 using Ublk.ControlPlane.Metadata;
 using Xunit;
 
@@ -14,14 +13,12 @@ public sealed class SharingCommandTests
     private VolumeRecord Volume => _world.State.Volume("v")!;
 
     [Fact]
-    public void AVolumeThatWasNeverSharedIsStoredAsBefore()
+    public void AVolumeIsNotSharedWithItsOwnHost()
     {
         _world.Done(new UnshareVolume("v", 2));
         _world.Not(CommandStatus.Refused, "qublk volume detach v", new UnshareVolume("v", 1));
         _world.Done(Share(1));
-        string stored = JsonSerializer.Serialize(_world.State, MetadataJson.Default.ClusterState);
-        Assert.DoesNotContain("shar", stored, StringComparison.Ordinal);
-        Assert.Equal(0, _world.State.Level);
+        Assert.Null(Volume.Sharing);
     }
 
     [Fact]
@@ -31,7 +28,7 @@ public sealed class SharingCommandTests
         _world.Not(CommandStatus.Invalid, "out of range", Share(4) with { Standby = null! });
         _world.Done(Share(4));
         _world.Done(Share(4) with { NowMs = 99 });
-        Assert.Equal((ClusterRules.SteeringLevel, 5), (_world.State.Level, Volume.Sharing!.SinceMs));
+        Assert.Equal(5, Volume.Sharing!.SinceMs);
         _world.Not(CommandStatus.Refused, "qublk volume unshare v d", Share(3));
         _world.Not(CommandStatus.Refused, "has it attached",
             new ChangeNode(4, _world.State.Node(4)!.Version) { Standing = NodeStanding.Removed });

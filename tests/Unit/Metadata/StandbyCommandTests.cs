@@ -13,7 +13,7 @@ public sealed class StandbyCommandTests
     [InlineData(true, false)]
     [InlineData(true, true)]
     [InlineData(false, true)]
-    public void AFallbackLeavesANewMemberUnusable(bool hasSnapshots, bool hasLevel)
+    public void AFallbackLeavesANewMemberUnusable(bool hasSnapshots, bool abandons)
     {
         _world.Done(Volume("log", 1) with { Filling = StandbyRules.Filling });
         _world.Done(new ChangeVolume("log", _world.Version("log")) { Standing = VolumeStanding.Ready });
@@ -32,10 +32,9 @@ public sealed class StandbyCommandTests
             _world.Done(new RecordSnapshots([.. ids.Select(SnapshotOf)], IsAdoption: false));
         }
 
-        _world.Done(_world.State.Standbys[0].Promotion(_world.State) with { AbandonsEmpty = hasLevel });
+        _world.Done(_world.State.Standbys[0].Promotion(_world.State) with { AbandonsEmpty = abandons });
         Assert.True(_world.State.Volume("log") is { IsComplete: false, Restore: not { Problem: null } });
         Assert.True(_world.V is { Filling: null, Restore: null or { Problem: null } });
-        Assert.Equal(hasLevel, _world.State.Level == ClusterRules.SafeguardsLevel);
     }
 
     [Theory]
@@ -78,8 +77,7 @@ public sealed class StandbyCommandTests
         _world.Done(Now().GiveUpSwitch(StandbyRules.CalledOff));
         _world.Not(CommandStatus.Conflict, "changed meanwhile", next);
         Assert.False(Now().IsSwitching);
-        Assert.Equal(StandbyRules.CalledOff, Now().WhyNoSwitch());
-        Assert.Equal(failure, Now().Failure());
+        Assert.Equal((StandbyRules.CalledOff, failure), (Now().Trouble!.WhyNoSwitch, Now().Trouble!.Failure));
     }
 
     private static NewSnapshot SnapshotOf(string volume) => new(volume, new()

@@ -57,14 +57,6 @@ public sealed class StateChangesTests
     }
 
     [Fact]
-    public void AWholeReplyIsTheViewOfOlderReleases()
-    {
-        MetadataView view = JsonSerializer.Deserialize(Sent(null), MetadataJson.Default.MetadataView)!;
-        ViewReply reply = Read(JsonSerializer.Serialize(view, MetadataJson.Default.MetadataView));
-        Assert.Equal(JsonOf(_world.State.WithoutSecrets()), JsonOf(reply.ToView(ClusterState.Empty)!.State));
-    }
-
-    [Fact]
     [Trait("Kind", "Integration")]
     public async Task ANodeFollowsByChangesAndAsksForEverythingIfTheyDoNotFit()
     {

@@ -47,14 +47,6 @@ public sealed class LossAnswerTests
     }
 
     [Fact]
-    public void AnOlderLeaderThatDoesNotJudgeDetachedVolumesGivesNoYes()
-    {
-        var detached = new VolumeFateView("db", WhatIfOutcome.Detached, "is detached");
-        var plan = new WhatIfView(IsSafe: true, [new("alpha", true, [detached])]);
-        Assert.Equal("unknown", LossAnswer.Of(plan).Word);
-    }
-
-    [Fact]
     public void VolumesThatStandStillComeFirst()
     {
         var answer = LossAnswer.Of(new LargeCluster().Plan());

@@ -32,7 +32,6 @@ public sealed class AdoptionRulesTests
     {
         Assert.Equal([1u, 2u, 3u, 5u], _world.State.Volume("v")!.Replicas.Select(one => one.Node));
         Assert.Equal([false, true], Heir.Disks.Select(disk => disk.AwaitsAdoption));
-        Assert.Equal(ClusterRules.AdoptionLevel, _world.State.Level);
     }
 
     [Fact]
@@ -41,7 +40,6 @@ public sealed class AdoptionRulesTests
         var set = new SetDisks(5, Heir.Version, [new("big", "/new")]);
         _world.Not(CommandStatus.Refused, "has a replica of volume v", set);
         _world.Done(set with { Moved = "big" });
-        Assert.Equal(ClusterRules.AdoptionLevel, CommandLevels.Of(set with { Moved = "big" }));
     }
 
     [Theory]

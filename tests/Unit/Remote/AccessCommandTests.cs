@@ -118,7 +118,7 @@ public sealed class AccessCommandTests
         Assert.Equal(CommandStatus.Exists, Apply(new AddAccess(access with { Role = AccessRole.Operate })));
         Assert.Equal(CommandStatus.Exists, Apply(new AddAccess(access with { Name = "twin" })));
         Assert.Equal(CommandStatus.Exists, Apply(new AddAccess(access with { KeyHash = new('b', 64) })));
-        Assert.Equal((access, ClusterRules.SteeringLevel), (Assert.Single(state.Accesses), state.Level));
+        Assert.Equal(access, Assert.Single(state.Accesses));
         Assert.Equal(CommandStatus.Done, Apply(new RevokeAccess("ci")));
         Assert.Equal(CommandStatus.NotFound, Apply(new RevokeAccess("ci")));
     }

@@ -12,17 +12,15 @@ public sealed class SourceReplicaChoiceTests
     [Fact]
     public void TheHostsReplicaIsTheLastResort()
     {
-        Assert.Equal("b", TakerOf(Kept(s_host, s_b, s_c) with { AllowsHost = true }));
-        Assert.Equal("a", TakerOf(Kept(s_host, s_b with { IsInSync = false }) with { AllowsHost = true }));
-        SourceReplicaVerdict alone = Kept(s_host).Decide();
+        Assert.Equal("b", TakerOf(Kept(s_host, s_b, s_c)));
+        Assert.Equal("a", TakerOf(Kept(s_host, s_b with { IsInSync = false })));
+        SourceReplicaVerdict alone = (Kept(s_host) with { Copies = null }).Decide();
         Assert.Equal((0, false), (alone.Sources.Count, alone.MayPass));
         Assert.Contains("--local", alone.Problem, StringComparison.Ordinal);
     }
 
     [Theory]
-    [InlineData("release 0.1")]
     [InlineData("does not answer")]
-    [InlineData("removed")]
     [InlineData("damaged")]
     [InlineData("no space")]
     [InlineData("not in sync")]
@@ -30,9 +28,7 @@ public sealed class SourceReplicaChoiceTests
     {
         Candidate unfit = why switch
         {
-            "release 0.1" => s_b with { IsOld = true },
             "does not answer" => s_b with { RoomBytes = null },
-            "removed" => s_b with { IsLeaving = true },
             "damaged" => s_b with { IsDamaged = true },
             "no space" => s_b with { RoomBytes = 0 },
             _ => s_b with { IsInSync = false },
@@ -47,29 +43,15 @@ public sealed class SourceReplicaChoiceTests
     public void ATemporaryCutPrefersRoomButNeedsNone()
     {
         Candidate full = s_b with { RoomBytes = 0 };
-        Assert.Equal("c", TakerOf(Kept(s_host, full, s_c) with { IsKept = false }));
-        Assert.Equal("a", TakerOf(Kept(s_host, full) with { IsKept = false, AllowsHost = true }));
-        Assert.Equal("b", TakerOf(Kept(s_host, full) with { IsKept = false }));
+        Assert.Equal("c", TakerOf(Kept(s_host, full, s_c) with { Copies = null }));
+        Assert.Equal("a", TakerOf(Kept(s_host, full) with { Copies = null, AllowsHost = true }));
+        Assert.Equal("b", TakerOf(Kept(s_host, full) with { Copies = null }));
     }
 
     [Fact]
     public void ANodeWithoutAReplicaIsRefused() => Assert.Equal(
         "node d has no voting replica of it; use one of a, b",
         (Kept(s_host, s_b) with { Node = "d" }).Decide().Problem);
-
-    [Theory]
-    [InlineData(1, "b")]
-    [InlineData(2, null)]
-    [InlineData(3, null)]
-    public void SnapshotsLieOnNoMoreReplicasThanTheQuorumCanSpare(int quorum, string? expected)
-    {
-        Candidate keeper = s_c with { NewestAt = s_then };
-        Assert.Equal("c", TakerOf(Kept(s_host, s_b, keeper) with { WriteQuorum = quorum }));
-        SourceReplicaChoice behind =
-            Kept(s_host, s_b, keeper with { IsInSync = false }) with { WriteQuorum = quorum };
-        Assert.Equal(expected, TakerOf(behind));
-        Assert.Equal("b", TakerOf(behind with { IsKept = false }));
-    }
 
     [Fact]
     public void OfTooManyHoldersTheOneWithTheNewestSnapshotIsChosen() => Assert.Equal(
@@ -98,8 +80,7 @@ public sealed class SourceReplicaChoiceTests
     private static Candidate Fit(uint replica, string node) =>
         new(replica, node) { IsInSync = true, RoomBytes = 100, AllocatedBytes = 10 };
 
-    private static SourceReplicaChoice Kept(params Candidate[] candidates) =>
-        new(candidates, (candidates.Length / 2) + 1) { IsKept = true };
+    private static SourceReplicaChoice Kept(params Candidate[] candidates) => new(candidates) { Copies = 1 };
 
     private static string? TakerOf(SourceReplicaChoice choice) =>
         choice.Decide().Sources.SingleOrDefault()?.Node;

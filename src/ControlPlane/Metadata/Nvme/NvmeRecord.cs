@@ -32,7 +32,7 @@ internal sealed record NvmeRecord(string Host, uint Namespace, long SizeBytes)
 }
 
 /// <summary>Records the first machine that an export has served, or more about that machine.</summary>
-internal sealed record RecordNvmeMachine(string Volume, NvmeSighting Sighting) : ClusterCommand;
+internal sealed record RecordNvmeMachine(string Volume, NvmeSighting Sighting) : ClusterCommand, INamesVolume;
 
 /// <summary>What an attach does to a volume's export. By default it continues the one in force.</summary>
 internal sealed record NvmeOrder(string Host)

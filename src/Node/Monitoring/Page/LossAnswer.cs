@@ -78,12 +78,6 @@ internal sealed record LossAnswer(string Word, string? Because, IReadOnlyList<st
                 "no", $"{Volumes(stranded, "detached ")} could not be attached without {needed}", remarks);
         }
 
-        if (fates.Any(one => one.Fate is { Outcome: WhatIfOutcome.Detached, CanAttach: null }))
-        {
-            return new LossAnswer("unknown", "the metadata leader runs an older release",
-                ["See 'qublk drill plan' for the detached volumes."]);
-        }
-
         return takeovers.Length == 0 ? new LossAnswer("yes", null, remarks)
             : new LossAnswer("takeover", $"{Volumes(takeovers)} would need a takeover", remarks);
     }

@@ -44,8 +44,7 @@ internal sealed class BackupMover(RunningNode node, TimeProvider time)
             .Select(one => one.Key).ToArray())
         {
             _offered[(owner, schedule)] = time.GetTimestamp();
-            if (await node.Levels.AllKnowAsync(ClusterRules.SnapshotsLevel, ending) &&
-                await NextNodeAsync(state, schedule, ending) is { } next &&
+            if (await NextNodeAsync(state, schedule, ending) is { } next &&
                 await node.Metadata.ExecuteAsync(new MoveBackups(owner, schedule, next.Id), ending)
                     is { Status: CommandStatus.Done })
             {

@@ -25,8 +25,7 @@ internal interface ICopyStore
 
 /// <summary>Does the steps of <see cref="CopyUpkeep"/>: for each volume one at a time.</summary>
 internal sealed class CopyReconciler(
-    ICopyStore store, ICopyMaker maker, IClusterMetadata metadata, LevelQuery levels, uint node,
-    TimeProvider time)
+    ICopyStore store, ICopyMaker maker, IClusterMetadata metadata, uint node, TimeProvider time)
 {
     // A job waits for a copy until it has failed so often.
     private const int PatientFailures = 3;
@@ -203,11 +202,6 @@ internal sealed class CopyReconciler(
 
     private async Task AdoptAsync(VolumeRecord volume, KeptCopy copy, CancellationToken ending)
     {
-        if (!await levels.AllKnowAsync(ClusterRules.SnapshotsLevel, ending))
-        {
-            throw new CommandException(ExitCode.Busy, "a node may run release 0.2 or older");
-        }
-
         if (copy.Record.Digest is null)
         {
             await maker.AddDigestAsync(copy, ending);

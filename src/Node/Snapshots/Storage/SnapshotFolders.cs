@@ -109,7 +109,7 @@ internal sealed class SnapshotFolders(VolumeServices host)
 
     private void Load(string snapshots, Action<SnapshotFiles, CopyRecord> onFound)
     {
-        // An older release removes a replica without its snapshots. If only the image is lost, they stay.
+        // Release 0.1 removed a replica without its snapshots. If only the image is lost, they stay.
         string image = snapshots[..^SnapshotFiles.Suffix.Length];
         if (!File.Exists(image) && !File.Exists(ReplicaFormat.MetadataPath(image)) &&
             !host.Metadata.State.Volumes.Any(volume => volume.Replicas.Any(replica =>

@@ -2,7 +2,6 @@ using System.Text.Json.Serialization;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Node.Volumes;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Snapshots;
 
@@ -140,14 +139,8 @@ internal sealed record HoldFacts(string Id, StreamPoint Point, long SizeBytes, i
     public static HoldFacts Of(string id, IFrozenImage image, string mark) =>
         new(id, default, image.SizeBytes, image.BlockBytes, mark);
 
-    public static HoldFacts Of(string id, ReplicaCut cut, VolumeServices host)
-    {
-        // An older node would refuse a mark with a tag, and all data would be read again.
-        ChangeMark mark = host.Metadata.State.Nodes.Where(node => node.IsMember)
-            .All(node => host.Addresses.LastLevelOf(node) >= ClusterRules.SafeguardsLevel)
-            ? cut.Mark : cut.UntaggedMark;
-        return Of(id, cut, $"{mark}") with { Point = cut.Point };
-    }
+    public static HoldFacts Of(string id, ReplicaCut cut) =>
+        Of(id, cut, $"{cut.Mark}") with { Point = cut.Point };
 }
 
 /// <summary>What only the coordinator knows of a snapshot.</summary>
@@ -208,7 +201,7 @@ internal sealed record StoredSnapshot(string Id, CopyRecord Record, long OwnByte
 /// <param name="RoomBytes">What a new one may take.</param>
 internal sealed record SnapshotStoreReport(IReadOnlyList<StoredSnapshot> Snapshots, long RoomBytes)
 {
-    /// <summary>Why that is nothing; null if there is room, or from an older release.</summary>
+    /// <summary>Why that is nothing; null if there is room.</summary>
     public string? Shortage { get; init; }
 
     /// <inheritdoc cref="SnapshotQuota.IsDiskFull"/>

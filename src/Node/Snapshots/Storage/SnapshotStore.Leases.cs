@@ -54,7 +54,7 @@ internal sealed partial class SnapshotStore
         {
             Disk = disk, Files = files, Volume = request.Volume, Replica = request.Replica,
             Name = request.Name, Image = cut,
-            Facts = HoldFacts.Of(request.Id, cut, host), Since = host.Time.GetUtcNow(),
+            Facts = HoldFacts.Of(request.Id, cut), Since = host.Time.GetUtcNow(),
             Shortage = request.Name is null && quota.TemporaryBytes == 0 ? quota.Shortage : null,
         });
     }

@@ -10,8 +10,7 @@ namespace Ublk.Node.Snapshots.Storage;
 
 /// <summary>The copies of snapshots that this node keeps. Any thread.</summary>
 /// <param name="room">How much of each disk they may take.</param>
-internal sealed partial class SnapshotStore(
-    VolumeServices host, SnapshotRoom room, IRpcClient nodes, LevelQuery levels)
+internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom room, IRpcClient nodes)
     : ILocalSnapshots, ICopyStore
 {
     private readonly Lock _lock = new();
@@ -50,7 +49,7 @@ internal sealed partial class SnapshotStore(
     }
 
     private CopyReconciler Reconciler => field ??=
-        new(this, new CopyMaker(this, nodes, host), host.Metadata, levels, host.Node.Value, host.Time);
+        new(this, new CopyMaker(this, nodes, host), host.Metadata, host.Node.Value, host.Time);
 
     public void Tell(string volume, EventKind kind, string text) => host.Tell(volume, kind, text);
 

@@ -98,8 +98,7 @@ internal sealed class DiscoveryLog(VolumeServices host, IRpcClient rpcs)
         }
         catch (Exception failure) when (failure is TimeoutException or CommandException)
         {
-            // An older release answers that it does not know the question.
-            return failure is CommandException { Code: ExitCode.NotFound };
+            return false;
         }
     }
 }

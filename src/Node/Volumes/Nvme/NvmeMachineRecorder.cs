@@ -13,7 +13,7 @@ internal sealed class NvmeMachineRecorder(VolumeServices host)
 {
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(250);
 
-    // The pause after a failure, because each attempt asks all nodes while one has an older release.
+    // The pause after a failure.
     private static readonly TimeSpan s_retryPause = TimeSpan.FromSeconds(3);
 
     // A refused machine is reported for so long after its last attempt.
@@ -87,7 +87,6 @@ internal sealed class NvmeMachineRecorder(VolumeServices host)
         {
             var command = new RecordNvmeMachine(record.Name, seen) { VolumeId = record.Id };
             if (!host.Nvme.HasLeader ||
-                !await host.Nvme.Levels.AllKnowAsync(CommandLevels.Of(command), ending) ||
                 (await host.Metadata.ExecuteAsync(command, ending)).Status != CommandStatus.Done)
             {
                 return false;

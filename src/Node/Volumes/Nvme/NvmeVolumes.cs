@@ -23,8 +23,6 @@ internal sealed class NvmeVolumes(INodeMetadata metadata, NodeLoops loops, bool 
 
     public bool HasLeader => metadata.Leader is not null;
 
-    public LevelQuery Levels => metadata.Levels;
-
     public NvmeVolume[] All
     {
         get

@@ -57,7 +57,6 @@ public sealed class ChangeTableTests
     [Fact]
     public void MarksAndEpochsOfOlderProgramsStayUsable()
     {
-        Assert.Equal(Table().Mark, Tagged(nonce: 7).UntaggedMark);
         Assert.NotNull(Tagged(nonce: 7).ChangedSince(Table().Mark));
         Assert.NotNull(Table().ChangedSince(Tagged(nonce: 7).Mark));
     }
