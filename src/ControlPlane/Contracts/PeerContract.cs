@@ -230,6 +230,9 @@ internal sealed record AttachmentReport
     /// <summary>Whether its limits have held a request back in the last seconds.</summary>
     public bool IsLimited { get; init; }
 
+    /// <summary>True if it was made for a service; null otherwise, and from release 0.5.</summary>
+    public bool? IsForService { get; init; }
+
     /// <summary>What the daemon itself has written in this attachment; null for nothing.</summary>
     public long? FilledBytes { get; init; }
 

@@ -122,6 +122,9 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
             throw new CommandException(ExitCode.Busy, problem);
         }
 
+        // The second node cannot know this. A new sharing needs the host's report anyway.
+        AttachmentRules.RequireNotReserved(
+            state, new() { Volume = volume }, observed.AttachmentOf(record)?.IsForService == true);
         if (record.Attachment!.Node == to.Id)
         {
             return observed.ViewOf(record);

@@ -229,6 +229,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
             RefusedNvmeAddress = _nvme?.RefusedAddress,
             NvmeSecretRefusal = _nvme?.SecretRefusal,
             Scrub = Scrubber.State,
+            IsForService = IsForService ? true : null,
             IsResuming = _isResumed && !IsServed,
             IsLimited = _local.Limiter is { HasHeldBack: true },
             Acknowledges = _local.Acknowledges,

@@ -28,6 +28,7 @@ internal sealed class ServiceScenarios(Cluster cluster)
         Func<ServiceScenarios, Task>[] all =
         [
             one => one.AnUntouchedVolumeIsFormattedAsync(),
+            one => one.AShareIsRefusedAsync(),
             one => one.ASharedVolumeIsNotFormattedAsync(),
             one => one.ARestartedHostFormatsNothingAsync(),
             one => one.AFailedCreationClearsALostAttachmentAsync(),
@@ -67,6 +68,22 @@ internal sealed class ServiceScenarios(Cluster cluster)
     {
         await AttachAsync(Host, s_attach with { IsForService = true });
         Expect(await PrepareAsync() is null && IsFormatted, "an untouched volume is formatted");
+    }
+
+    private async Task AShareIsRefusedAsync()
+    {
+        Host.Services.WhileProbing = async () =>
+        {
+            foreach (Host to in (Host[])[Other, Host])
+            {
+                string? refusal = await ExitCodes.ProblemOfAsync(
+                    Asker.CallAsync(VolumeApi.ShareVolume.For(Name), new ShareRequest(to.Name)));
+                Expect(refusal?.Contains("a service that has not started") == true, "a share is refused");
+            }
+
+            return null;
+        };
+        Expect(await CreateAsync() is null && IsFormatted, "the creation goes on after a refused share");
     }
 
     // A daemon of release 0.5 sends this share.

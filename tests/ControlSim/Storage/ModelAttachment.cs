@@ -154,7 +154,7 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
         Nbd = IsServed && request.Nbd is not null ? "nbd+unix:///" : null,
         Configuration = Stage == PrimaryStage.Serving ? Writer!.InForce.Number : 0,
         SizeBytes = Writer?.InForce.SizeBytes ?? 0, IsSettled = Writer is { IsSettled: true },
-        LacksLease = Writer is not { HasLease: true },
+        LacksLease = Writer is not { HasLease: true }, IsForService = IsForService ? true : null,
         FilledBytes = Served.FilledBytes > 0 ? Served.FilledBytes : null,
         Places = Writer is null ? [] : [.. Volume.Replicas.Select(Writer.PlaceOf)],
     };
