@@ -41,8 +41,10 @@ internal sealed partial class ChecksumAccess : ImageAccess
     /// Scratch memory of <see cref="ScratchBytes"/>, followed by memory for checksum pages.
     /// </param>
     /// <param name="operations">Maximum of concurrent image operations; others wait.</param>
+    /// <param name="isSynced">Whether a region had not changed since the last sync at that time.</param>
     public ChecksumAccess(
-        IReplicaEffects effects, MetadataState state, int blockBytes, in IoBuffer memory, int operations)
+        IReplicaEffects effects, MetadataState state, int blockBytes, in IoBuffer memory, int operations,
+        Predicate<int> isSynced)
     {
         _effects = effects;
         _state = state;
@@ -50,7 +52,7 @@ internal sealed partial class ChecksumAccess : ImageAccess
         _lost = memory.Slice(0, Block);
         _scratch = memory.Slice(Block, scratch - Block);
         IoBuffer pages = memory.Slice(scratch, memory.LengthBytes - scratch);
-        _pages = new ChecksumPages(effects, pages, state, operations)
+        _pages = new ChecksumPages(effects, pages, state, operations, isSynced)
         {
             OnLoaded = OnPage,
             OnFlushed = OnPagesFlushed,

@@ -8,11 +8,15 @@ namespace Ublk.Replication.Replica;
 /// </content>
 internal sealed partial class ChecksumPages
 {
-    private void NoteHot(GrainMap intents)
+    // A checksum that is forgotten is taken from the next read, with any damage that the block has by then.
+    private void NoteHot(GrainMap intents, Predicate<int> isSynced)
     {
         for (int grain = intents.NextIn(0); grain < intents.Grains; grain = intents.NextIn(grain + 1))
         {
-            NoteHot(grain);
+            if (!isSynced(grain / StoreFormat.GrainsPerRegion))
+            {
+                NoteHot(grain);
+            }
         }
     }
 

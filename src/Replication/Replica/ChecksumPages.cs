@@ -8,8 +8,8 @@ namespace Ublk.Replication.Replica;
 /// <summary>
 /// A small cache of checksum file pages, each covering 4 MiB of the volume. Pages are read on demand; dirty
 /// pages are written on eviction and at every sync. Unwritten changes are lost if the process dies, but they
-/// all belong to blocks that have intents or are missing. The next process sets those checksums to unknown
-/// when it first reads their page, and makes that durable before the intents are cleared. No allocation after
+/// all belong to regions that have changed since D, or are missing. The next process sets those checksums to
+/// unknown when it first reads their page, and makes that durable before D moves. No allocation after
 /// construction.
 /// </summary>
 internal sealed partial class ChecksumPages
@@ -45,7 +45,10 @@ internal sealed partial class ChecksumPages
     /// <summary>Creates an empty cache.</summary>
     /// <param name="memory">Memory for pages: at least <see cref="MinPages"/>.</param>
     /// <param name="waiters">Number of possible waiters, numbered from 0.</param>
-    public ChecksumPages(IReplicaEffects effects, in IoBuffer memory, MetadataState state, int waiters)
+    /// <param name="isSynced">Whether a region has not changed since the last sync.</param>
+    public ChecksumPages(
+        IReplicaEffects effects, in IoBuffer memory, MetadataState state, int waiters,
+        Predicate<int> isSynced)
     {
         int frames = memory.LengthBytes / PageBytes;
         ArgumentOutOfRangeException.ThrowIfLessThan(frames, MinPages, nameof(memory));
@@ -56,7 +59,7 @@ internal sealed partial class ChecksumPages
         _frameOf = new Dictionary<int, int>(frames);
         _syncWaiter = waiters;
         _nextWaiter = new int[waiters + 1];
-        NoteHot(state.Intents);
+        NoteHot(state.Intents, isSynced);
         _missing = state.Missing.Count > 0 ? MissingOf(state.Missing) : null;
     }
 

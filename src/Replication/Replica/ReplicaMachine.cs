@@ -53,16 +53,21 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
             Options = options, Superblock = opened.Superblock, Log = log, Effects = effects, Live = live,
             Now = now,
         };
+        bool isTrusted = opened.Trust == LivePageTrust.Trusted, isCopy = opened.IsCopy || State.Boot.IsCopy;
+        RestoreLive(opened, live, boot, isTrusted);
+
+        // The image of a copy or of a failed replica may lack what D covers.
+        bool isDurable = !isCopy && !opened.HasFailed && !State.Condition.HasFlag(ReplicaCondition.Failed);
         bool hasChecksums = opened.Superblock.Options.HasFlag(StoreOptions.Checksums);
         ImageAccess image = hasChecksums
-            ? new ChecksumAccess(effects, State, options.BlockBytes, checksums, options.MaxImageOperations)
+            ? new ChecksumAccess(
+                effects, State, options.BlockBytes, checksums, options.MaxImageOperations,
+                isSynced: region => isDurable && _context.Live.Version(region) <= _context.Durable)
             {
                 OnEnded = OnEnded,
             }
             : new PlainAccess(effects) { OnEnded = OnEnded };
         _context.Image = _image = new OverlayAccess(_context, image) { OnEnded = OnEnded };
-        bool isTrusted = opened.Trust == LivePageTrust.Trusted;
-        RestoreLive(opened, live, boot, isTrusted);
         RestoreChanges(opened);
         _progress = new ReplicaProgress(_context, opened.Applied.Sequence);
         foreach (LiveOperation operation in opened.OutOfOrder)
@@ -86,7 +91,6 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
             OnAccepted = _resync.OnOperation,
             OnApplied = OnApplied,
         };
-        bool isCopy = opened.IsCopy || State.Boot.IsCopy;
         _claims = new ReplicaClaims(_context, _progress)
         {
             IsMemoryIntact = (isTrusted || State.Boot.IsClosed) && !isCopy,

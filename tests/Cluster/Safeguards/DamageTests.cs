@@ -137,6 +137,27 @@ public sealed class DamageTests
         AreSame(present, await alpha.BytesAsync("db"));
     });
 
+    [Fact]
+    public Task ARestartOfTheWriterRepairsRotBesideAWrite() => OnDisksAsync(3, "ext4", async cluster =>
+    {
+        TestNode alpha = cluster.Alpha;
+        await alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = Mebibyte, HasChecksums = true });
+        byte[] bytes = await alpha.FillAsync("db", 1, seed: 1);
+        await cluster.AllHaveAsync("db", bytes);
+        await ImageFile.RotAsync((await cluster.ImagesAsync("db")).Single(
+            image => image.StartsWith(alpha.Data, StringComparison.Ordinal)));
+        using (NbdClient client = await NbdClient.ConnectAsync(alpha.SocketOf("db"), "db", default))
+        {
+            const int Beside = Mebibyte / 2;
+            Assert.Equal(0u, await client.WriteAsync(Beside, bytes.AsMemory(Beside, 4096), isFua: false));
+        }
+
+        await alpha.RestartAsync(alpha.Program);
+        await TestCluster.UntilServedAsync(alpha, "db", alpha);
+        Assert.Equal(StoredContent.Of(bytes), await StoredContent.OfAsync(alpha.SocketOf("db"), "db"));
+        await cluster.AllHaveAsync("db", bytes);
+    });
+
     private static async Task<string?> HealthAsync(TestCluster cluster) =>
         (await cluster.ViewAsync("db")).GetProperty("health").GetString();
 }

@@ -12,6 +12,8 @@ internal enum Mistake
     /// Checksums of areas that were hot when the process died are trusted. Breaks section 3.
     /// </summary>
     HotChecksumsTrusted,
+    /// <summary>All hot checksums are forgotten, also those that D covers. Breaks section 3.</summary>
+    SyncedChecksumsForgotten,
     /// <summary>Reads are not verified against their checksums. Breaks section 7.</summary>
     ChecksumsNotCompared,
     /// <summary>D is appended although checksums are not on stable media. Breaks section 3.</summary>

@@ -18,7 +18,7 @@ internal sealed partial class ReplicaHost
         for (long at = offsetBytes - offsetBytes % Block; at < offsetBytes + lengthBytes; at += Block)
         {
             uint kept = Machine?.Checksums?.Peek(at / Block) ?? KeptOnDisk(at);
-            if (Machine is null || IsHot(at) || kept == BlockChecksum.Unknown)
+            if (Machine is null || IsUnsynced(at) || kept == BlockChecksum.Unknown)
             {
                 return false;
             }
@@ -66,6 +66,17 @@ internal sealed partial class ReplicaHost
         Span<byte> kept = stackalloc byte[sizeof(uint)];
         Checksums!.Peek(ChecksumFile.OffsetOf(0) + offsetBytes / Block * sizeof(uint), kept);
         return BitConverter.ToUInt32(kept);
+    }
+
+    // A hot region whose last change D covers is on stable media with its checksums.
+    private bool IsUnsynced(long offsetBytes)
+    {
+        MetadataState state = Machine!.State;
+        int region = (int)(offsetBytes / StoreFormat.RegionBytes);
+        bool isSure = state is { Boot.IsCopy: false } && !state.Condition.HasFlag(ReplicaCondition.Failed) &&
+            !Machine.HasFailed && state.Durable.Epoch == state.History.Last.Epoch;
+        return IsHot(offsetBytes) && (!isSure || region >= state.Missing.Regions ||
+            state.Missing.Contains(region) || _live.Open().Version(region) > state.Durable.Sequence);
     }
 
     // As of now, or as of when the process died.

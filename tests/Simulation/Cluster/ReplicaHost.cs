@@ -93,7 +93,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
                 Ended = OnImageEnded,
             };
             _checksumMemory = world.Pools.RentChecksums();
-            Image.LosesPower = () => Image.Mend(IsHot);
+            Image.LosesPower = () => Image.Mend(at => IsHot(at) && !(Machine?.State ?? _state).Boot.IsClosed);
             Image.MayLand = MayRot;
         }
 
@@ -172,9 +172,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
             return;
         }
 
-        // Corruption is undetectable in blocks whose checksums are no longer known.
         _state = state;
-        Image.Mend(at => IsHot(at) || IsUnknownOnDisk(at));
         IoBuffer checksums = default;
         if (_checksumMemory is not null)
         {
@@ -189,6 +187,10 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
                 _world.IsDead(state.Promise.Writer),
         };
         Machine = new ReplicaMachine(options, opened, page, boot, record, checksums, this, Now);
+
+        // Corruption is undetectable in blocks whose checksums are no longer known.
+        bool isDoubtful = opened.IsCopy || opened.HasFailed;
+        Image.Mend(at => (isDoubtful ? IsHot(at) : IsUnsynced(at)) || IsUnknownOnDisk(at));
         Watch.Opened(Machine);
         _world.Network.Listen(_node.Index, this);
         Tick();

@@ -40,13 +40,14 @@ public sealed partial class ScheduleTests
         history.ReadDone(One);
     }
 
-    // The same, but the process of 1 dies right after the loss is marked, and forgets the checksum.
+    // The same, but the process of 1 dies after a further write to the region, and forgets the checksum.
     private static void ALostBlockStaysLostAfterARestart(ClusterHistory history)
     {
         WriteToZeroAlone(history, away: 1);
         history.TurnBit(0, One);
         history.Heal(1);
         history.Until(() => history.Volume!.Replicas.Counting.Has(1));
+        history.WriteDone(One + 1);
         history.Kill(1);
         history.Restart(1);
         history.Serve(1);
@@ -145,6 +146,42 @@ public sealed partial class ScheduleTests
         history.Until(() => history.Volume!.Replicas.Counting.Has(1));
         history.Scrub();
         history.ReadDone(One);
+    }
+
+    // The write makes the region hot, and with it the corrupt block. 0 is the source of the reconcile.
+    private static void AnOrderlyRebootSpreadsNoRot(ClusterHistory history)
+    {
+        RotBesideAWrite(history);
+        history.ShutDown(0);
+        ReadAfterRestart(history);
+    }
+
+    private static void ACrashAfterASyncSpreadsNoRot(ClusterHistory history)
+    {
+        RotBesideAWrite(history);
+        ulong written = history[0].Machine!.State.Durable.Sequence + 1;
+        history.Until(() => history[0].Machine!.State.Durable.Sequence >= written);
+        history.Kill(0);
+        ReadAfterRestart(history);
+    }
+
+    private static void RotBesideAWrite(ClusterHistory history)
+    {
+        history.Serve(0);
+        history.WriteDone(One);
+        history.Rest();
+        history.TurnBit(0, One);
+        history.WriteDone(One + 100);
+    }
+
+    private static void ReadAfterRestart(ClusterHistory history)
+    {
+        history.Restart(0);
+        ClusterHistory.Expect(history[0].Image.Decayed.Any(), "the block is still corrupt");
+        history.Serve(0);
+        history.ReadSucceeds(One);
+        history.Serve(1);
+        history.ReadSucceeds(One);
     }
 
     // What is not hot any more is on stable media with its checksum.

@@ -202,6 +202,8 @@ public sealed partial class ScheduleTests : IDisposable
         new("rule 14", CachedBlocksOfAFailedReplicaAreRewritten) { World = s_checked },
         new("section 7", ATransientReadErrorLosesNoBlock) { World = s_checked },
         new("section 3", HotChecksumsAreUnknownAfterACrash) { World = s_checked },
+        new("section 3", AnOrderlyRebootSpreadsNoRot) { World = s_checked },
+        new("section 3", ACrashAfterASyncSpreadsNoRot) { World = s_checked },
         new("section 3", ChecksumsAreSyncedBeforeTheyCount) { World = s_checked },
         .. SnapshotSchedules(),
         .. WitnessSchedules(),
@@ -372,6 +374,8 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(WritesDuringAJoinAreMarkedMissing), nameof(Mistake.JoinWithoutOperations))]
     [InlineData(nameof(ACorruptPendingWriteIsResentByTheWriter), nameof(Mistake.UnacknowledgedNotSent))]
     [InlineData(nameof(HotChecksumsAreUnknownAfterACrash), nameof(Mistake.HotChecksumsTrusted))]
+    [InlineData(nameof(AnOrderlyRebootSpreadsNoRot), nameof(Mistake.SyncedChecksumsForgotten))]
+    [InlineData(nameof(ACrashAfterASyncSpreadsNoRot), nameof(Mistake.SyncedChecksumsForgotten))]
     [InlineData(nameof(ChecksumsAreSyncedBeforeTheyCount), nameof(Mistake.ChecksumsNotSynced))]
     public void TheScheduleSeesTheMistake(string name, string mistake)
     {

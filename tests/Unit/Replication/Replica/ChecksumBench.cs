@@ -59,7 +59,8 @@ internal sealed class ChecksumBench : IReplicaEffects, IDisposable
     {
         _steps.Clear();
         Access = new ChecksumAccess(
-            this, State, blockBytes, _memory.Slice(0, (int)_memory.LengthBytes), Operations)
+            this, State, blockBytes, _memory.Slice(0, (int)_memory.LengthBytes), Operations,
+            isSynced: _ => false)
         {
             OnEnded = (io, result) =>
             {
