@@ -35,10 +35,20 @@ public sealed class LastCopyTests
         });
     }
 
-    [Fact]
-    public async Task ANumberThatRecoveredMetadataGivesOutAgainDeletesNothing()
+    // A recovery below this release's level gives the forgotten replica's number out again.
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task ANewReplicaAfterARecoveryDeletesNoForgottenOne(bool isUpgraded)
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2);
+        string[] program = isUpgraded ? Qublk.Command : await ReleasedProgram.CommandAsync();
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2, set: node =>
+        {
+            if (node.Name == "alpha")
+            {
+                node.Program = node.OperatorProgram = program;
+            }
+        });
         await cluster.GuardAsync(async () =>
         {
             (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
@@ -58,12 +68,16 @@ public sealed class LastCopyTests
             await alpha.StartAsync();
             await TestCluster.UntilVolumeAsync(
                 beta, "db", volume => TestCluster.HoldersOf(volume) is ["alpha"], "has one replica again");
-            Outcome refused = await alpha.AskAsync("volume", "add-replica", "db");
-            AdminRequests.AreSame(bytes, await File.ReadAllBytesAsync(lastCopy));
-            refused.Refused(Busy, "repeat the command");
+            if (!isUpgraded)
+            {
+                (await alpha.AskAsync("volume", "add-replica", "db")).Refused(Busy, "repeat the command");
+            }
+
             await alpha.DoAsync("volume", "add-replica", "db");
+            Assert.Contains(ImagesOn(beta), image => image.EndsWith(
+                isUpgraded ? "-1002.img" : "-3.img", StringComparison.Ordinal));
             (await alpha.AskAsync("node", "clean", "beta")).Refused(Busy, "recovered metadata");
-            AdminRequests.AreSame(bytes, await File.ReadAllBytesAsync(lastCopy));
+            AdminRequests.AreSame(bytes, ImageFile.BytesOf(lastCopy));
         });
     }
 
