@@ -19,7 +19,6 @@ internal static class Reasons
     public const string Protected = "protected";
     public const string LabelsDiffer = "labels-differ";
     public const string Demoted = "demoted";
-    public const string Unrecorded = "unrecorded";
     public const string OldProgram = "old-program";
 
     /// <summary>The reason of a failure; null if its exit code says all that is known.</summary>

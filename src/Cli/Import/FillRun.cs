@@ -164,9 +164,8 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
                 RequestFor(wanted, snapshot.SizeBytes, original.BlockBytes) with { From = title },
                 session.Ended);
         }
-        catch (CommandException refusal) when (refusal.Reason is Reasons.Unrecorded or Reasons.OldProgram)
+        catch (CommandException unrecorded) when (unrecorded.Reason == Reasons.OldProgram)
         {
-            // Release 0.5 gives the second reason for it.
             return null;
         }
     }

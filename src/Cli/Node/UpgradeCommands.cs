@@ -79,7 +79,7 @@ internal static class UpgradeCommands
                 one.IsSafe ? "yes" : $"no: {string.Join(", ", CodesOf(one))}",
             }));
         output.Say("");
-        output.Say($"the cluster has level {plan.Level}, so no node can run a program of a lower level");
+        output.Say($"the cluster has level {plan.Level}");
         foreach (AbilityView waiting in plan.Abilities.Where(one => one.HeldBackBy.Count > 0))
         {
             output.Say($"level {waiting.Level} waits for {Phrase.And(waiting.HeldBackBy)}; it brings " +

@@ -369,14 +369,13 @@ internal sealed record Problem
 
     /// <summary>
     /// The kind of problem, for programs: no-space, too-few-nodes, exists, attached, other-holder, protected,
-    /// labels-differ, demoted, unrecorded or old-program; else by the status invalid, unauthenticated,
-    /// forbidden, not-found, conflict, bad-data, unsupported, unavailable, timed-out or failed.
+    /// labels-differ, demoted or old-program; else by the status invalid, unauthenticated, forbidden,
+    /// not-found, conflict, bad-data, unsupported, unavailable, timed-out or failed.
     /// </summary>
     public string? Reason { get; init; }
 
     /// <summary>
-    /// The end of the detail that says how to fix the problem, if the daemon knows it separately. Older
-    /// daemons omit it.
+    /// The end of the detail that says how to fix the problem, if the daemon knows it separately.
     /// </summary>
     public string? Advice { get; init; }
 }

@@ -22,7 +22,7 @@ internal sealed record ClusterView
     /// <summary>Revision of the metadata that this node has.</summary>
     public ulong Revision { get; init; }
 
-    /// <summary>The highest command level that the cluster has used.</summary>
+    /// <summary>The cluster's level.</summary>
     public int Level { get; init; }
 
     /// <summary>Name of the metadata leader; null while there is none.</summary>

@@ -88,7 +88,7 @@ internal sealed record NodeView
     /// <summary>Version of its program; null while it does not answer.</summary>
     public string? Version { get; init; }
 
-    /// <summary>The command level of its program, as last reported; absent if that is unknown.</summary>
+    /// <summary>The level of its program, as last reported; absent if that is unknown.</summary>
     public int? Level { get; init; }
 
     /// <summary>Free bytes on its disks; 0 while it does not answer.</summary>

@@ -345,7 +345,7 @@ internal sealed record PeerJoinRequest(
     /// <summary>Unix time in milliseconds by its clock.</summary>
     public long NowMs { get; init; }
 
-    /// <summary>The command level of its program.</summary>
+    /// <summary>The level of its program.</summary>
     public int Level { get; init; }
 
     /// <summary>Whether it replaces the node of that name; an empty address then means that node's.</summary>

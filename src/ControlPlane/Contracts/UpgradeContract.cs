@@ -44,8 +44,8 @@ internal sealed record RestartView
 
 /// <summary>A reason not to stop a node now.</summary>
 /// <param name="Code">
-/// Its kind: node-down, no-leader, job, drill, majority, quorum, migration, not-served, change or resync.
-/// Later releases may add kinds.
+/// Its kind: node-down, outdated, no-leader, job, drill, majority, quorum, migration, not-served, change or
+/// resync. Later releases may add kinds.
 /// </param>
 /// <param name="Text">What would happen, human-readable.</param>
 /// <param name="Command">The command that shows more.</param>

@@ -145,7 +145,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
         return new(actions, notes)
         {
-            RaisesLevel = moment.State.Level < ClusterRules.Level && AreAllUpgraded(moment),
+            Raise = RaiseOf(moment),
             ServiceActions = moment.State.Services.Count == 0 ? [] : DecideServices(moment, notes),
         };
     }
@@ -191,6 +191,17 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         }
 
         return actions;
+    }
+
+    private ClusterCommand? RaiseOf(ControlMoment moment)
+    {
+        if (moment.State.Level < ClusterRules.Level && AreAllUpgraded(moment))
+        {
+            return new RaiseLevel();
+        }
+
+        // At once, so that a node of an earlier release stops by itself if it returns.
+        return moment.State.Level < ClusterRules.PreviousLevel ? LevelGate.RaiseToPrevious : null;
     }
 
     // A node that is away may be returning to the previous release, and must not be shut out.

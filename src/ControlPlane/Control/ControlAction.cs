@@ -59,8 +59,8 @@ internal sealed record ControlPlan(IReadOnlyList<ControlAction> Actions, IReadOn
     /// <summary>No actions and no notes.</summary>
     public static ControlPlan Empty { get; } = new([], []);
 
-    /// <summary>Whether to raise the cluster to this release's level, which all members have now.</summary>
-    public bool RaisesLevel { get; init; }
+    /// <summary>The command that raises the cluster's level; null if that is not due.</summary>
+    public ClusterCommand? Raise { get; init; }
 
     /// <summary>Each gets a command of its own.</summary>
     public IReadOnlyList<ServiceAction> ServiceActions { get; init; } = [];

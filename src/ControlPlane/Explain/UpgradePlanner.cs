@@ -85,6 +85,14 @@ internal sealed class UpgradePlanner(
                 OperatorCommand.ShowNode(down.Name).Line);
         }
 
+        // A daemon of this release would not start again beside it.
+        foreach (NodeView old in cluster.Nodes.Where(
+            one => one.Id != node.Id && one is { IsReachable: true, Level: < ClusterRules.PreviousLevel }))
+        {
+            yield return new Obstacle(
+                "outdated", CommandLevels.Outdated(old.Name), OperatorCommand.ShowNode(old.Name).Line);
+        }
+
         if (cluster.Leader is null)
         {
             yield return new Obstacle("no-leader", "the metadata has no leader", OperatorCommand.Status.Line);

@@ -156,8 +156,8 @@ internal sealed class NodeDirectory : IDisposable
     /// <summary>The <see cref="MetadataPath"/> of a directory that need not be open.</summary>
     public static string MetadataPathIn(string root) => Path.Combine(root, "metadata");
 
-    /// <summary>From now on, programs below a command level refuse the directory. Any thread.</summary>
-    /// <param name="level">A level that the cluster has used.</param>
+    /// <summary>From now on, programs below a level refuse the directory. Any thread.</summary>
+    /// <param name="level">The cluster's level.</param>
     public void KeepLevel(int level)
     {
         lock (_raising)

@@ -110,7 +110,7 @@ internal abstract record ClusterCommand
 
 /// <summary>
 /// A command that names a volume, whose name may be another volume's by now. One that also names a record's
-/// version is safe without this, because no two volumes share a version.
+/// version is safe without this, because a namesake never has that version.
 /// </summary>
 internal interface INamesVolume
 {

@@ -28,7 +28,7 @@ internal sealed record ClusterMetadataOptions
     /// <summary>Which nodes may connect to the log; null for all trusted nodes.</summary>
     public Func<NodeId, bool>? MaySpeak { get; init; }
 
-    /// <summary>Durably records that the cluster has used a command level; null for no record.</summary>
+    /// <summary>Durably records the cluster's level; null for no record.</summary>
     public Action<int>? KeepLevel { get; init; }
 
     /// <summary>Whether this node creates a new cluster. Ignored if it already knows a cluster.</summary>

@@ -11,19 +11,22 @@ namespace Ublk.ControlPlane.Metadata;
 internal sealed class LevelGate(
     IClusterMetadata metadata, AddressBook? book, Func<string, CancellationToken, Task<int?>> askLevel)
 {
+    /// <summary>Raises a cluster to the previous release's level, and changes nothing else.</summary>
+    public static ClusterCommand RaiseToPrevious { get; } = new PauseVolumes([]);
+
     /// <summary>Proposes a command in the form for the cluster's level, or refuses it.</summary>
     public async Task<CommandAnswer> PassAsync(
         ClusterCommand command, Func<ClusterCommand, Task<CommandAnswer>> propose,
         CancellationToken cancellationToken)
     {
         // Below its own level, release 0.5 raises the cluster's level by a table that this one does not have.
-        // So that both compute the same state, a command that changes nothing else first ends that.
+        // So that both compute the same state, that is ended first.
         if (metadata.State.Level < ClusterRules.PreviousLevel && command is not MakeCluster)
         {
             CommandAnswer raised = await FindOutdatedAsync(cancellationToken) is { } outdated
                 ? Refusal(metadata.State, outdated)
-                : await propose(CommandLevels.At(0, new PauseVolumes([])));
-            if (raised.Status != CommandStatus.Done)
+                : await propose(CommandLevels.At(0, RaiseToPrevious));
+            if (raised.Status != CommandStatus.Done || ReferenceEquals(command, RaiseToPrevious))
             {
                 return raised;
             }

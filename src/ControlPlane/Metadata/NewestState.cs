@@ -1,7 +1,7 @@
 namespace Ublk.ControlPlane.Metadata;
 
 /// <summary>The newest state that this node has seen, from any source. Any thread.</summary>
-/// <param name="onLevel">Learns of a higher command level before any state shows it.</param>
+/// <param name="onLevel">Learns of a higher level before any state shows it.</param>
 internal sealed class NewestState(ClusterState first, Action<int>? onLevel = null)
 {
     // A node that is further behind gets the whole state. Each costs up to 8 bytes for every volume.

@@ -5,7 +5,7 @@ namespace Ublk.ControlPlane.Metadata;
 /// <summary>How a node is reached now, and what its program supports.</summary>
 /// <param name="Address">HOST:PORT.</param>
 /// <param name="DataAddress">Where it prefers replication traffic, HOST:PORT; null for its address.</param>
-/// <param name="Level">The command level of its program (<see cref="ClusterState.Level"/>).</param>
+/// <param name="Level">The level of its program (<see cref="ClusterState.Level"/>).</param>
 /// <param name="Version">Of two contacts of a node, the one with the higher version is the newer.</param>
 internal sealed record NodeContact(uint Node, string Address, string? DataAddress, int Level, long Version)
 {

@@ -19,7 +19,7 @@ internal sealed class VirtioBlkRequest(VirtioBlkDevice device, int slot) : IClie
     private const uint MayUnmap = 1;
 
     // No chain may be longer. A lower bound needs the feature SIZE_MAX, and a guest that has seen that could
-    // not migrate to a node with an older release.
+    // not migrate to a node with the previous release.
     private const long MaxTransferBytes = uint.MaxValue;
 
     private readonly DescriptorChain _chain = new(device.Memory);

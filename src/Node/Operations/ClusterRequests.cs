@@ -120,9 +120,7 @@ internal static class ClusterRequests
                 : new ChangeNode(now.Id, now.Version) { Standing = standing },
             cancellationToken);
 
-    /// <summary>
-    /// Changes a volume's policies. If they are as wanted already, that needs no command level.
-    /// </summary>
+    /// <summary>Changes a volume's policies, unless they are as wanted already.</summary>
     public static Task ChangePoliciesAsync(
         this ClusterAccess cluster, VolumeRecord volume, Func<VolumeRecord, VolumePolicies> change,
         CancellationToken cancellationToken) => cluster.UpdateVolumeAsync(

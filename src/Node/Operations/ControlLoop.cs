@@ -159,9 +159,9 @@ internal sealed partial class ControlLoop : IAsyncDisposable
                 "end of a service's move", EndAsync(node, action, ProposeAsync(node, action.Command), 0));
         }
 
-        if (plan.RaisesLevel && _raising.IsCompleted)
+        if (plan.Raise is { } raise && _raising.IsCompleted)
         {
-            _raising = Background.WatchAsync("raise of the level", RaiseLevelAsync(node));
+            _raising = Background.WatchAsync("raise of the level", RaiseLevelAsync(node, raise));
         }
 
         foreach (ControlAction[] actions in plan.Actions.Chunk(FailOverVolumes.MaxParts))
@@ -175,11 +175,11 @@ internal sealed partial class ControlLoop : IAsyncDisposable
         }
     }
 
-    private async Task RaiseLevelAsync(IClusterNode node)
+    private async Task RaiseLevelAsync(IClusterNode node, ClusterCommand raise)
     {
         try
         {
-            if ((await ProposeAsync(node, new RaiseLevel())).Status == CommandStatus.Done)
+            if ((await ProposeAsync(node, raise)).Status == CommandStatus.Done && raise is RaiseLevel)
             {
                 LevelRaised(_log, ClusterRules.Level, ClusterRules.PreviousRelease);
             }

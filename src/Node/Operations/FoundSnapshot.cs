@@ -74,10 +74,12 @@ internal sealed record FoundSnapshot(
         : new(ExitCode.NotFound, SnapshotCopies.Lost(Title));
 
     /// <summary>A restore from it.</summary>
-    /// <exception cref="CommandException">The metadata does not have it.</exception>
+    /// <exception cref="CommandException">
+    /// The metadata does not have it. The reason is the one by which the command line copies it instead.
+    /// </exception>
     public RestoreRecord NewRestore() => IsRecorded ? new(HexIds.NextText(), Key, Title)
         : throw new CommandException(ExitCode.Busy,
             $"nothing was changed: snapshot {Title} is not recorded in the metadata yet. Its nodes record " +
             "it as soon as the metadata has a leader",
-            "repeat the command") { Reason = Reasons.Unrecorded };
+            "repeat the command") { Reason = Reasons.OldProgram };
 }

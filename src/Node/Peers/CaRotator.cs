@@ -8,8 +8,7 @@ namespace Ublk.Node.Peers;
 
 /// <summary>
 /// On the metadata leader, replaces the cluster's authority before it expires, and drops former ones.
-/// <see cref="AuthorityPlan"/> decides when. One call
-/// at a time.
+/// <see cref="AuthorityPlan"/> decides when. One call at a time.
 /// </summary>
 internal sealed class CaRotator(ClusterMetadata metadata, IRpcClient rpcs, TimeProvider time)
 {

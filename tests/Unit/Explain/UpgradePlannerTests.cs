@@ -42,6 +42,11 @@ public sealed class UpgradePlannerTests
     }
 
     [Fact]
+    public void OnlyAnOutdatedNodeMayRestartWhileItRuns() => Assert.All(
+        PlanOf(Healthy, node => node.Name == "gamma" ? node with { Level = 17 } : node).Restarts,
+        one => Assert.Equal(one.Node == "gamma" ? null : "outdated", one.Obstacles.SingleOrDefault()?.Code));
+
+    [Fact]
     public void EachObstacleIsNamed()
     {
         Assert.Equal("node-down majority quorum", CodesOf(Healthy.Away("gamma"), "beta"));

@@ -115,7 +115,7 @@ public sealed class CommandLevelTests
             plan = controller.Decide(new ControlMoment(_world.State, [1, 2, 3], Leads: true, nowMs, nowMs));
         }
 
-        Assert.Equal(rises, plan.RaisesLevel);
+        Assert.Equal(rises ? new RaiseLevel() : LevelGate.RaiseToPrevious, plan.Raise);
     }
 
     [Theory]

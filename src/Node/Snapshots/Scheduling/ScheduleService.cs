@@ -122,7 +122,6 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
         }
     }
 
-    // The check comes first, because the command would raise the cluster's level even if it finds nothing.
     private Task DeleteAsync(AdminCall call, bool isOfBackups)
     {
         string name = call[PathParameter.ScheduleName];
@@ -147,7 +146,7 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
         return SnapshotRules.RecordOf(schedule, cluster.Node.Identity.Node, NowMs);
     }
 
-    // A request that changes nothing sends no command: that would raise the cluster's level for good.
+    // A request that changes nothing sends no command.
     private async Task<VolumeView> ChangeAsync(
         string volume, Func<VolumeRecord, ClusterCommand?> decide, CancellationToken cancellationToken)
     {
