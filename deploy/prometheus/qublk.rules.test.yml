@@ -137,7 +137,7 @@ tests:
         exp_samples: [{labels: '{node="a"}', value: 1}]
 
   # Time begins at 0 here, so 35 days ago is -3024000.
-  - name: the latest scrub and drill of any node count, and a detached volume needs no scrub
+  - name: the latest scrub and drill of any node count, and a new volume needs no scrub yet
     interval: 4m
     input_series:
       - {series: 'qublk_metadata_is_leader{job="qublk", instance="a", node="a"}', values: 1x20}
@@ -148,11 +148,8 @@ tests:
         values: -3024001x20
       - series: 'qublk_scrub_last_success_timestamp_seconds{job="qublk", instance="b", volume="db"}'
         values: -2900000x20
-      - series: 'qublk_scrub_last_success_timestamp_seconds{job="qublk", instance="a", volume="off"}'
-        values: -3024001x20
-      - series: >-
-          qublk_volume_finding{job="qublk", instance="a", volume="off", code="detached", severity="ok"}
-        values: 1x20
+      - series: 'qublk_scrub_last_success_timestamp_seconds{job="qublk", instance="a", volume="new"}'
+        values: 0x20
       - series: 'qublk_drill_last_success_timestamp_seconds{job="qublk", instance="a", scenario="kill"}'
         values: -9000000x20
       - series: 'qublk_drill_last_success_timestamp_seconds{job="qublk", instance="b", scenario="fence"}'

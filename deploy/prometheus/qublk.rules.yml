@@ -264,23 +264,22 @@ groups:
           description: Give its client or standby a new access. The command says when, and how.
           command: qublk status
 
-      # A detached volume cannot be scrubbed, and a single replica has nothing to be compared with.
+      # A first scrub that is late has the finding scheduled-scrub-overdue.
       - alert: QublkScrubOverdue
         expr: |
           time() - (
-            max by (job, volume) (qublk_scrub_last_success_timestamp_seconds)
+            max by (job, volume) (qublk_scrub_last_success_timestamp_seconds != 0)
               * on (job, volume) group_left (namespace, persistentvolumeclaim) job:qublk_volume_claim:info
             or on (job, volume)
-              max by (job, volume) (qublk_scrub_last_success_timestamp_seconds{volume!="qublk-drill"})
+              max by (job, volume) (qublk_scrub_last_success_timestamp_seconds{volume!="qublk-drill"} != 0)
           ) > 35 * 86400
-          unless on (job, volume) job:qublk_volume_finding:max{code=~"detached.*|single-replica"}
         for: 1d
         labels:
           severity: warning
           code: scrub-overdue
         annotations:
-          summary: Volume {{ $labels.volume }} has had no clean scrub for 35 days, or never had one.
-          description: To schedule scrubs, run 'qublk volume set {{ $labels.volume }} --scrub monthly'.
+          summary: Volume {{ $labels.volume }} has had no clean scrub for 35 days.
+          description: Its scrubs are switched off, are less than monthly, or have failed.
           command: qublk volume scrub {{ $labels.volume }}
 
       - alert: QublkDrillOverdue

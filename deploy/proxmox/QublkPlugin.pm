@@ -79,7 +79,7 @@ sub properties {
             default => 'applied',
         },
         'qublk-checksums' => {
-            description => 'Keep checksums of each new disk, and verify its reads.',
+            description => 'Verify every read of each new disk, so that none is zero-copy.',
             type => 'boolean',
             default => 0,
         },
@@ -99,7 +99,7 @@ sub properties {
             description => 'How often the replicas of each new disk are compared.',
             type => 'string',
             enum => ['never', 'daily', 'weekly', 'monthly'],
-            default => 'never',
+            default => 'monthly',
         },
         'qublk-limit-iops' => {
             description => 'Most requests per second of each new disk.',

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Ublk.Common;
 using Ublk.Replication.Snapshots;
+using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
 
@@ -57,6 +58,9 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
 
         // Refuses what is mounted or served, and what is neither a file nor a block device.
         using BlockImage? old = exists ? BlockImage.Open(path, readOnly: false, DirectMode.Off) : null;
+
+        // If it is a replica's image, its new contents must not look corrupt.
+        ChecksumFile.Remove(path);
         if (old is { IsBlockDevice: true })
         {
             await ToDeviceAsync(old, ended);

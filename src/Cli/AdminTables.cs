@@ -426,7 +426,7 @@ internal static class AdminTables
 
     private static IEnumerable<string> ProblemsOf(NodeView node) => node.AllDisks()
         .Where(disk => disk.Problem is not null)
-        .Select(disk => $"{disk.Title()} takes no new files, and so no new replicas ({disk.Problem})")
+        .Select(disk => $"{disk.Title()} gets no new replicas ({disk.Problem})")
         .Prepend(node.LogProblem is { } problem ? $"node {node.Name} does not vote: {problem}" : null)
         .Concat((node.Unreached ?? []).Select(
             other => $"node {node.Name} does not reach node {other}, which is running; check the network"))

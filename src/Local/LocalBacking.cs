@@ -1,4 +1,5 @@
 using Ublk.Frontend.Targets;
+using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
 
@@ -127,6 +128,11 @@ internal sealed class LocalBacking
 
             BlockLimits limits = ImageTarget.LimitsOf(image, options.BlockBytes, requests);
             RawImages.Remember(image);
+            if (!options.ReadOnly)
+            {
+                ChecksumFile.Remove(options.Image);
+            }
+
             return await loop.InvokeAsync(() => ImageTarget.Create(image, limits, loop));
         }
         catch

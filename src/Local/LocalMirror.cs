@@ -108,7 +108,7 @@ internal sealed class LocalMirror
     /// <param name="leaveWord">Receives each scrub's result; if null, differences are only printed.</param>
     public void StartScrubs(string name, Action<ScrubLine>? leaveWord)
     {
-        _scrubs = new LocalScrubs(Target, _options, name, leaveWord, _time);
+        _scrubs = new LocalScrubs(Target, _loop, _options, name, leaveWord, _time);
         _scrubs.Start();
     }
 
@@ -181,7 +181,7 @@ internal sealed class LocalMirror
     private List<ReplicaLine> Lines(IReadOnlyList<LocalReplicaStatus> status) =>
     [
         .. status.Select(replica => new ReplicaLine(
-            replica.Image, replica.Stage, replica.MissingRegions, Target.HasChecksums, replica.Problem,
+            replica.Image, replica.Stage, replica.MissingRegions, Target.VerifiesEveryRead, replica.Problem,
             replica.Damage)),
     ];
 }

@@ -99,7 +99,7 @@ internal static class LocalOutput
         Row("flags", string.Join(' ', device.Flags));
         if (device.Replicas is [{ HasChecksums: true }, ..])
         {
-            Row("checksums", "of every 4 KiB of each replica, verified on read");
+            Row("checksums", "of every 4 KiB of each replica, verified on every read");
         }
 
         foreach (ReplicaLine replica in device.Replicas ?? [])

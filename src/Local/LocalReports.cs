@@ -52,7 +52,7 @@ internal sealed record ExportReport
 /// <summary>One replica of a mirror, as its server sees it.</summary>
 /// <param name="Stage">Null if the server has not reported it.</param>
 /// <param name="MissingRegions">Regions of 1 MiB that it misses.</param>
-/// <param name="HasChecksums">Whether it keeps checksums.</param>
+/// <param name="HasChecksums">Whether every read is verified, so that none is zero-copy.</param>
 /// <param name="Problem">Why it is not in sync; null when it is, or nothing is known.</param>
 /// <param name="Damage">Corruption found on its disk; null if none is known.</param>
 internal sealed record ReplicaLine(

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Ublk.Common;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
+using Ublk.Uring;
 using Ublk.Wire;
 
 namespace Ublk.Local;
@@ -10,22 +11,26 @@ namespace Ublk.Local;
 /// <param name="name">The volume's name in messages.</param>
 /// <param name="leaveWord">Receives each result; if null, differences are only printed.</param>
 internal sealed class LocalScrubs(
-    MirrorTarget target, LocalOptions options, string name, Action<ScrubLine>? leaveWord,
+    MirrorTarget target, Loop loop, LocalOptions options, string name, Action<ScrubLine>? leaveWord,
     TimeProvider time)
 {
     private const int MaxLines = 100;
 
+    private static readonly TimeSpan s_syncPause = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_fillPause = TimeSpan.FromMinutes(10);
+
     private readonly TaskCompletionSource _end = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly ConcurrentQueue<ScrubDifference> _found = new();
+    private readonly SerialQueue _scrubs = new();
     private Task _running = Task.CompletedTask;
 
     /// <summary>Schedules the first scrub.</summary>
     public void Start()
     {
-        if (options.ScrubHours > 0)
-        {
-            _running = Background.WatchAsync("schedule of scrubs", RunAsync());
-        }
+        target.OnRepaired = difference => Background.Start(
+            "report of a repair", Task.Run(() => Output.Note($"qublk: {name}: {Describe(difference)}")));
+        _running =
+            Background.WatchAsync("schedule of scrubs", Task.WhenAll(FillChecksumsAsync(), RunAsync()));
     }
 
     /// <summary>Stops scheduling scrubs; a running scrub ends when the volume stops.</summary>
@@ -38,12 +43,30 @@ internal sealed class LocalScrubs(
 
     private async Task RunAsync()
     {
-        var pause = TimeSpan.FromHours(options.ScrubHours);
-        while (await Task.WhenAny(_end.Task, Task.Delay(pause, time)) != _end.Task)
+        while (options.ScrubHours > 0 && await PauseAsync(TimeSpan.FromHours(options.ScrubHours)))
         {
-            await ScrubAsync();
+            await _scrubs.RunAsync(ScrubAsync);
         }
     }
+
+    // Only a scrub of all replicas gives them the checksums that they lack.
+    private async Task FillChecksumsAsync()
+    {
+        TimeSpan pause = TimeSpan.Zero;
+        while (await PauseAsync(pause))
+        {
+            pause = s_syncPause;
+            if (await loop.InvokeAsync(
+                () => target.LacksChecksums && target.Status().All(one => one.Stage == ReplicaStage.InSync)))
+            {
+                await _scrubs.RunAsync(ScrubAsync);
+                pause = s_fillPause;
+            }
+        }
+    }
+
+    private async Task<bool> PauseAsync(TimeSpan pause) =>
+        await Task.WhenAny(_end.Task, Task.Delay(pause, time)) != _end.Task;
 
     private async Task ScrubAsync()
     {

@@ -63,7 +63,7 @@ public static class Entries
         SubmissionEntry entry = Transfer(RingOpcode.Read, RingOpcode.ReadFixed, file, buffer, offsetBytes);
         if (buffer.IsScattered)
         {
-            (entry.Opcode, entry.Length) = (RingOpcode.ReadVectors, (uint)buffer.PartCount);
+            (entry.Opcode, entry.Length) = (RingOpcode.ReadVectors, (uint)buffer.Parts);
         }
 
         return entry;

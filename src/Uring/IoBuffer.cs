@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Ublk.Uring.Abi;
 
 namespace Ublk.Uring;
 
@@ -49,6 +50,9 @@ public readonly unsafe struct IoBuffer
         ? new Span<byte>((void*)_address, _length)
         : throw new InvalidOperationException("a registered request buffer has no address here");
 
+    /// <summary>The number of its pieces of memory: 1 unless it is scattered.</summary>
+    public int Parts => IsScattered ? _index : 1;
+
     /// <summary>Address, or byte offset inside a registered-only buffer: what an entry carries.</summary>
     internal ulong Address => _address;
 
@@ -57,9 +61,6 @@ public readonly unsafe struct IoBuffer
 
     /// <summary>Whether it may begin inside the pool's block that it stands for.</summary>
     internal bool IsPart => (_kindAndUnit & PartFlag) != 0;
-
-    /// <summary>The parts of a scatter list.</summary>
-    internal int PartCount => _index;
 
     private int Kind => _kindAndUnit & ((1 << KindBits) - 1);
 
@@ -74,6 +75,20 @@ public readonly unsafe struct IoBuffer
     public IoBuffer WithTableIndex(ushort tableIndex) => IsMemory
         ? new(_address, _length, RegisteredMemory | (Unit << KindBits), tableIndex)
         : throw new InvalidOperationException("a registered request buffer already has a table index");
+
+    /// <summary>The bytes of one of its <see cref="Parts"/>.</summary>
+    /// <exception cref="InvalidOperationException">When they are not memory of this process.</exception>
+    public Span<byte> PartAt(int part)
+    {
+        ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual((uint)part, (uint)Parts, nameof(part));
+        if (!IsScattered)
+        {
+            return Span;
+        }
+
+        IoVector vector = ((IoVector*)_address)[part];
+        return new Span<byte>((void*)vector.Base, (int)vector.Length);
+    }
 
     /// <summary>A part of the buffer.</summary>
     /// <param name="offsetBytes">Start of the part.</param>

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Numerics;
+using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics;
 using System.Runtime.Intrinsics.X86;
 
@@ -75,15 +76,18 @@ public static class Crc32C
 
     private static uint ThreeStretches(uint state, ReadOnlySpan<byte> bytes)
     {
-        ReadOnlySpan<byte> first = bytes[..StretchBytes];
-        ReadOnlySpan<byte> second = bytes.Slice(StretchBytes, StretchBytes);
-        ReadOnlySpan<byte> third = bytes.Slice(2 * StretchBytes, StretchBytes);
+        // Spans of a constant length need no bounds checks in the loop, which would cost a third.
+        const int Words = StretchBytes / sizeof(ulong);
+        ReadOnlySpan<ulong> words = MemoryMarshal.Cast<byte, ulong>(bytes);
+        ReadOnlySpan<ulong> first = words[..Words];
+        ReadOnlySpan<ulong> second = words.Slice(Words, Words);
+        ReadOnlySpan<ulong> third = words.Slice(2 * Words, Words);
         ulong a = state, b = 0, c = 0;
-        for (int i = 0; i <= StretchBytes - sizeof(ulong); i += sizeof(ulong))
+        for (int i = 0; i < Words; i++)
         {
-            a = Sse42.X64.Crc32(a, BinaryPrimitives.ReadUInt64LittleEndian(first[i..]));
-            b = Sse42.X64.Crc32(b, BinaryPrimitives.ReadUInt64LittleEndian(second[i..]));
-            c = Sse42.X64.Crc32(c, BinaryPrimitives.ReadUInt64LittleEndian(third[i..]));
+            a = Sse42.X64.Crc32(a, first[i]);
+            b = Sse42.X64.Crc32(b, second[i]);
+            c = Sse42.X64.Crc32(c, third[i]);
         }
 
         return Move((uint)a, OverTwoStretches) ^ Move((uint)b, OverOneStretch) ^ (uint)c;

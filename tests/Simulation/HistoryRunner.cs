@@ -28,6 +28,7 @@ internal sealed class HistoryRunner
     private long _startsAfterOutage;
     private long _snapshots;
     private long _holesSkipped;
+    private long _unverifiedRot;
     private long _backlogs;
     private long _excluding;
     private long _imagesRefused;
@@ -101,6 +102,7 @@ internal sealed class HistoryRunner
             _startsAfterOutage += history.StartsAfterOutage;
             _snapshots += history.Snapshots;
             _holesSkipped += history.HolesSkipped;
+            _unverifiedRot += history.UnverifiedRot > 0 ? 1 : 0;
             _backlogs += history.Backlogs > 0 ? 1 : 0;
             _excluding += history.Exclusions > 0 ? 1 : 0;
             _imagesRefused += history.ImagesRefused;
@@ -144,6 +146,7 @@ internal sealed class HistoryRunner
                 HistoryKind.SecondLoss => " --second-loss",
                 HistoryKind.Snapshots => " --snapshots",
                 HistoryKind.Witness => " --witness",
+                HistoryKind.Rot => " --rot",
                 HistoryKind.Growth => " --growth",
                 _ => "",
             };
@@ -158,6 +161,7 @@ internal sealed class HistoryRunner
             $"{_startsAfterOutage} followers of a voided leader, " +
             $"{_excluding} with an exclusion, {_snapshots} snapshots, {_imagesRefused} lost images, " +
             $"{_holesSkipped} holes that no resync copied, " +
+            $"{_unverifiedRot} with rot that only a comparison could tell, " +
             $"{_ringsCutOff} crashes during a move to a longer ring, " +
             $"{_lossesTold} losses of unflushed writes, {_failed} failed, in " +
             $"{time.TotalSeconds:F1} s ({perMinute:F0} a minute), fingerprint {_fingerprint:x16}");

@@ -29,7 +29,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         Mistake.PageOfAnotherBoot, Mistake.StaleLocalRead, Mistake.FailedWriteNotWaitedFor,
         Mistake.HeldRequestsNumbered, Mistake.HeartbeatsWithoutCommit, Mistake.LeaseNotChecked,
         Mistake.PartedVersionsCompared, Mistake.RepairOverNewer, Mistake.JoinWithoutOperations,
-        Mistake.PushedOverOpen, Mistake.ClaimPerReplica, Mistake.LostBlockNotMarked,
+        Mistake.PushedOverOpen, Mistake.ClaimPerReplica,
         Mistake.UnacknowledgedNotSent, Mistake.AnswersBeforeStartCount, Mistake.LocalReadTooEarly,
         Mistake.FailedReplicaCounts, Mistake.OldConfigurationPromised, Mistake.GrantEndsWhenAskedAgain,
         Mistake.CopiedRegionTrusted, Mistake.ViewOfThoseWhoCount,
@@ -95,6 +95,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
 
     private static HistoryKind KindOf(Mistake mistake) => mistake switch
     {
+        >= Mistake.ChecksumsNotSynced => HistoryKind.Rot,
         >= Mistake.RingMovedWhileWritten => HistoryKind.Growth,
         >= Mistake.TooFewSurvivors => HistoryKind.Witness,
         >= Mistake.CutWithoutPause => HistoryKind.Snapshots,

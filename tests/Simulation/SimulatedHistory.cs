@@ -18,6 +18,8 @@ internal enum HistoryKind
     /// A short mixed one, in which the volume grows often and gets a longer ring each time.
     /// </summary>
     Growth,
+    /// <summary>Short histories in which a disk rots while nodes crash, reboot and lose power.</summary>
+    Rot,
 }
 
 /// <summary>A history that has kept all guarantees.</summary>
@@ -36,6 +38,9 @@ internal readonly record struct SimulatedHistory(
 {
     /// <inheritdoc cref="ClusterWorld.HolesSkipped"/>
     public int HolesSkipped { get; init; }
+
+    /// <inheritdoc cref="ClusterWorld.UnverifiedRot"/>
+    public int UnverifiedRot { get; init; }
 
     /// <inheritdoc cref="ReplicaWatch.SparingJoins"/>
     public int SparingJoins { get; init; }

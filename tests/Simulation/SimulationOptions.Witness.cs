@@ -39,7 +39,6 @@ internal sealed partial record SimulationOptions
                 PatienceNs = 4 * outage,
             },
             CopyIntervalNs = outage >> random.Below(3),
-            HasChecksums = HasChecksums && random.Chance(200),
             WindowOperations = Math.Min(WindowOperations, 32),
             Disk = Short(Disk),
             Sync = Short(Sync),

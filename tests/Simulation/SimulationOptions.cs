@@ -42,8 +42,7 @@ internal enum FaultKind
     /// </summary>
     Corner,
     /// <summary>
-    /// Bits flip on one replica's disk, or one of its next writes is dropped or misdirected. Only if replicas
-    /// keep checksums. Drawn separately from the other faults.
+    /// Bits flip on one replica's disk, or one of its next writes is dropped or misdirected.
     /// </summary>
     Rot,
 }
@@ -144,8 +143,13 @@ internal sealed partial record SimulationOptions
     /// <summary>What may go wrong with a disk.</summary>
     public ImageFaults Image { get; init; } = ImageFaults.None;
 
-    /// <summary>Whether replicas keep checksums.</summary>
-    public bool HasChecksums { get; init; }
+    /// <summary>Before this time replicas keep no checksums, as in release 0.5.</summary>
+    public long UpgradesAtNs { get; init; }
+
+    /// <summary>
+    /// Whether the host reads blocks that were verified before without a copy, as ublk does.
+    /// </summary>
+    public bool ReadsWithoutCopy { get; init; }
 
     /// <summary>Pages of checksums that a replica has in memory.</summary>
     public int ChecksumPages { get; init; } = 4;
@@ -233,6 +237,7 @@ internal sealed partial record SimulationOptions
     {
         HistoryKind.SecondLoss => Draw(seed).ForSecondLoss(),
         HistoryKind.Witness => Draw(seed).WithWitness(),
+        HistoryKind.Rot => Draw(seed, hasRot: true).ForRot(),
         HistoryKind.Growth => Draw(seed).ForGrowth(),
         HistoryKind.Snapshots =>
             Draw(seed).WithOnly(Enum.GetValues<FaultKind>()[..(int)FaultKind.Rot]) with { Kind = kind },
@@ -240,7 +245,7 @@ internal sealed partial record SimulationOptions
     };
 
     /// <summary>The world of a seed's mixed history.</summary>
-    public static SimulationOptions Draw(ulong seed)
+    public static SimulationOptions Draw(ulong seed, bool hasRot = false)
     {
         var random = new SimulationRandom(seed);
         int replicas = random.Chance(500) ? 3 : random.Between(1, 7);
@@ -252,11 +257,9 @@ internal sealed partial record SimulationOptions
             weights[kind] = random.Chance(400) ? 1 << random.Below(5) : 0;
         }
 
-        // A separate generator, so that the seed's other draws are the same with and without checksums.
         var checksums = new SimulationRandom(~seed);
-        bool hasChecksums = checksums.Chance(400);
         weights[(int)FaultKind.Rot] =
-            hasChecksums && replicas > 1 && checksums.Chance(700) ? 1 << checksums.Below(5) : 0;
+            (checksums.Chance(300) || hasRot) && replicas > 1 ? 1 << checksums.Below(5) : 0;
 
         long pause = (20 * LatencyModel.Millisecond) << random.Below(8);
         WorkloadOptions workload = Stretched(WorkloadOptions.Draw(random), pause, random);
@@ -277,8 +280,9 @@ internal sealed partial record SimulationOptions
             AreaRegions = seed % 5 < 2 ? 4 : 1,
             KeptPeriods = (int)(seed % 3 * (seed % 97)),
             IsMemoryScarce = seed % 8 is 1 or 6,
-            HasChecksums = hasChecksums,
-            ChecksumPages = checksums.Between(4, 8),
+            UpgradesAtNs = checksums.Chance(200) ? 1 + checksums.Below(8 * pause) : 0,
+            ReadsWithoutCopy = checksums.Chance(500),
+            ChecksumPages = checksums.Between(1, 4),
             RingRecords = 256,
             LeaseMs = random.Chance(500) ? 2000 : random.Between(100, 4000),
             MaxDriftPerMillion = random.Chance(300) ? random.Between(1000, 7000) : random.Below(500),
@@ -308,6 +312,38 @@ internal sealed partial record SimulationOptions
         SilenceLimitMs = 200 + (int)(Seed % 11) * 300,
     };
 
+    // Short histories in which rot meets every kind of restart, and regions stay hot for it.
+    private SimulationOptions ForRot()
+    {
+        var random = new SimulationRandom(Seed).Fork();
+        int[] weights = [.. _weights];
+        weights[(int)FaultKind.Rot] = Replicas > 1 ? Math.Max(4, weights.Sum() / 2) : 0;
+        int operations = random.Between(20, 60), depth = Math.Min(Workload.QueueDepth, random.Between(2, 12));
+        long pause = random.Between(10, 80) * LatencyModel.Millisecond;
+        return this with
+        {
+            Kind = HistoryKind.Rot,
+            VolumeBytes = (long)random.Between(2, 5) << 20,
+            LeaseMs = random.Between(100, 300),
+            OutageNs = 2 * pause,
+            MaxFaultPauseNs = pause,
+            UpgradesAtNs = Math.Min(UpgradesAtNs, 4 * pause),
+            KeptPeriods = random.Chance(700) ? 100 : KeptPeriods,
+            Network = Network with
+            {
+                LatestNewsNs = Math.Min(Network.LatestNewsNs, pause), TimeoutNs = 4 * pause,
+            },
+            Workload = Workload with
+            {
+                Operations = operations,
+                QueueDepth = depth,
+                MaxBytes = Math.Min(Workload.MaxBytes, 64 << 10),
+                MaxPauseNs = random.Between(5, 20) * pause * depth / operations,
+            },
+            _weights = weights,
+        };
+    }
+
     // The same disks, network and habits of the host, with a replica to spare. Outages and leases are short:
     // waiting costs the simulator as much as working.
     private SimulationOptions ForSecondLoss()
@@ -328,7 +364,7 @@ internal sealed partial record SimulationOptions
             CopyIntervalNs = outage << random.Below(3),
             MaxFaultPauseNs = outage << random.Below(3),
             KeepsForAbsent = random.Chance(100),
-            HasChecksums = HasChecksums && random.Chance(400),
+            UpgradesAtNs = Math.Min(UpgradesAtNs, 8 * outage),
             Network = Network with
             {
                 LatestNewsNs = Math.Min(Network.LatestNewsNs, outage), TimeoutNs = outage << random.Below(2),

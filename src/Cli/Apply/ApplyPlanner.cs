@@ -147,18 +147,22 @@ internal sealed partial class ApplyPlanner
     private void PlanChanges(VolumeView found)
     {
         Difference[] differences = [.. _wanted.DifferencesOf(found)];
-        foreach (Difference fixedOne in differences.Where(one => one.Key is Key.BlockSize or Key.Checksums))
+        foreach (Difference fixedOne in differences.Where(one => one.Key is Key.BlockSize))
         {
             Refuse(
                 fixedOne.Key, $"{fixedOne}, and cannot be changed; write '{fixedOne.Key}: {fixedOne.Now}', " +
                 "or copy the data to a new volume");
         }
 
-        string[] settings = [.. VolumeSetting.All.Join(
-            differences, setting => setting.Key, one => one.Key,
-            (setting, one) => one.Change +
-                (setting.NeedsAttach && found.Attachment is not null ? " (at the next attach)" : ""),
-            StringComparer.Ordinal)];
+        string[] settings =
+        [
+            .. differences.Where(one => one.Key is Key.Checksums).Select(one => one.Change),
+            .. VolumeSetting.All.Join(
+                differences, setting => setting.Key, one => one.Key,
+                (setting, one) => one.Change +
+                    (setting.NeedsAttach && found.Attachment is not null ? " (at the next attach)" : ""),
+                StringComparer.Ordinal),
+        ];
         if (settings.Length > 0)
         {
             Add(StepKind.Set, $"change {string.Join(", ", settings)}");

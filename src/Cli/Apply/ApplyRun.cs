@@ -154,7 +154,9 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
                 StandbyApi.SetStandby.For(name), wanted.Standby! with { Access = null }, ended),
             StepKind.Set => cluster.CallAsync(
                 VolumeApi.SetVolume.For(name),
-                VolumeSetting.All.Aggregate(wanted.Settings, (left, one) => one.UnlessIn(step.Found!, left)),
+                VolumeSetting.All.Aggregate(
+                    wanted.Settings with { HasChecksums = wanted.HasChecksums },
+                    (left, one) => one.UnlessIn(step.Found!, left)),
                 ended),
             StepKind.Label =>
                 cluster.CallAsync(VolumeApi.LabelVolume.For(name), new() { Labels = wanted.Labels }, ended),

@@ -5,6 +5,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Snapshots.Scheduling;
+using Ublk.Replication.Snapshots;
 
 namespace Ublk.Cli.Backup;
 
@@ -142,7 +143,7 @@ internal sealed class BackupRunCommand(CompletionNames names)
             using BackupRepository repository = await session.OpenAsync(store);
             repository.UnlockWriting(session.Value(RepositoryOptions.NamingKeyFile));
             reports = await session.AttendAsync("backing up", repository, LockKind.Run, (attendance, held) =>
-                BackUpAsync(session, cluster, requests, new BackupRun(repository, held, attendance)
+                BackUpAroundDamageAsync(session, cluster, requests, () => new(repository, held, attendance)
                 {
                     ReadsAll = session.Value(_full), Rewrites = session.Value(_rewrite),
                     Protects = session.Value(_protect),
@@ -176,6 +177,25 @@ internal sealed class BackupRunCommand(CompletionNames names)
         return session.Output.Answer(
             isChanged: true, reports[0] with { Others = reports.Count > 1 ? [.. reports.Skip(1)] : null },
             BackupJson.Default.RunReport, Show);
+    }
+
+    // A cut is of one replica, and ends at a corrupt block. The next one is of a repaired or another replica.
+    private async Task<IReadOnlyList<RunReport>> BackUpAroundDamageAsync(
+        RepositorySession session, AdminClient cluster, ReadingRequest[] requests, Func<BackupRun> newRun)
+    {
+        const int Attempts = 4;
+        for (int attempt = 1; ; attempt++)
+        {
+            try
+            {
+                return await BackUpAsync(session, cluster, requests, newRun());
+            }
+            catch (IOException lost) when (attempt < Attempts &&
+                lost.Message.Contains(SnapshotException.CorruptBlock, StringComparison.Ordinal))
+            {
+                await Task.Delay(TimeSpan.FromSeconds(3), session.Context.Time, session.Ended);
+            }
+        }
     }
 
     // The cut comes last, as it costs space on a node for as long as it is open.

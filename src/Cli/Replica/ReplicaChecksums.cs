@@ -1,5 +1,5 @@
 using Ublk.Common;
-using Ublk.Replication.Runtime;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Store;
 
 namespace Ublk.Cli.Replica;

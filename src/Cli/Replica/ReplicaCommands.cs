@@ -145,8 +145,8 @@ internal static class ReplicaCommands
         Option<bool> replacement = Flag("--replacement",
             "Ignore the image's data; the replica is rebuilt from the other replicas");
         Option<bool> checksums = Flag("--checksums",
-            "Keep a checksum of every 4 KiB and verify reads; use it on all replicas of a volume or on " +
-            "none. If omitted, --overwrite keeps the existing replica's setting");
+            "Verify every read, so that none is zero-copy; use it on all replicas of a volume or on none. " +
+            "If omitted, --overwrite keeps the existing replica's setting");
         Option<bool> overwrite = Flag("--overwrite", "Overwrite the metadata of an existing replica");
         Option<long> size = AttachOptions.SizeOption("--size",
             "Size of the volume (default: the size of the image)");

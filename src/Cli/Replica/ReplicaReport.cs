@@ -1,4 +1,4 @@
-using Ublk.Replication.Runtime;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Store;
 
 namespace Ublk.Cli.Replica;

@@ -294,7 +294,12 @@ internal sealed class VolumeCommands(CompletionNames names)
         {
             name,
         };
-        Option[] options = [.. VolumeSetting.All.Select(setting => setting.NewOption()), quorum, replicas];
+        var checksums = new Option<bool?>("--checksums")
+        {
+            Description = VolumeCreateOptions.ChecksumsHelp + "; false to end that",
+        };
+        Option[] options =
+            [.. VolumeSetting.All.Select(setting => setting.NewOption()), quorum, replicas, checksums];
         foreach (Option option in options)
         {
             command.Options.Add(option);
@@ -305,14 +310,15 @@ internal sealed class VolumeCommands(CompletionNames names)
             VolumeSetting.Given(session.Parse) with
             {
                 WriteQuorum = session.Value(quorum), Replicas = session.Value(replicas),
+                HasChecksums = session.Value(checksums),
             }));
     }
 
     private static Task<int> SetAsync(AdminSession session, string volume, VolumeSettings settings) =>
         settings == new VolumeSettings() ? throw new CommandException(ExitCode.Usage,
             "no setting given",
-            "use " + Phrase.Or(
-                [.. VolumeSetting.All.Select(one => one.OptionName), "--replicas", "--quorum"]))
+            "use " + Phrase.Or([
+                .. VolumeSetting.All.Select(one => one.OptionName), "--replicas", "--quorum", "--checksums"]))
         : ChangeAsync(
             session, volume,
             () => session.Cluster.CallAsync(VolumeApi.SetVolume.For(volume), settings, session.Ended),
@@ -374,7 +380,8 @@ internal sealed class VolumeCommands(CompletionNames names)
 
     private static string SettingsOf(VolumeView volume) =>
         string.Join(' ', VolumeSetting.All.Where(one => one.IsNamed(volume))
-            .Select(one => $"{one.OptionName} {one.WordOf(volume)}"));
+            .Select(one => $"{one.OptionName} {one.WordOf(volume)}")) +
+        (volume.HasChecksums ? " --checksums" : "");
 
     private static string LatchOf(VolumeView volume) => volume.IsLatched != true ? ""
         : "; it excludes no replica until it has been attached with all of them in sync" + string.Concat(

@@ -8,6 +8,9 @@ namespace Ublk.Cli.Volume;
 /// <summary>The options of a new volume.</summary>
 internal sealed class VolumeCreateOptions(CompletionNames names)
 {
+    public const string ChecksumsHelp =
+        "Verify every read, also of a block that was verified within the last hour; none is then zero-copy";
+
     private const string Require = "require";
 
     private readonly Option<long> _size = new("--size")
@@ -38,10 +41,7 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
         DefaultValueFactory = _ => new VolumeRequest { Name = "", SizeBytes = 0 }.BlockBytes,
     };
 
-    private readonly Option<bool> _checksums = new("--checksums")
-    {
-        Description = "Keep a checksum of every 4 KiB of each replica, and verify reads",
-    };
+    private readonly Option<bool> _checksums = new("--checksums") { Description = ChecksumsHelp };
 
     private readonly Option<bool> _allowsDegraded = new("--allow-degraded")
     {

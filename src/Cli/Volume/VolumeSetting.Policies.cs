@@ -44,13 +44,15 @@ internal abstract partial class VolumeSetting
             {
                 Words = [.. ScrubWords.Select(one => one.Word)], IsDuration = true,
             },
-            "How often the cluster scrubs the volume: never (the default), daily, weekly, monthly, or a " +
+            "How often the cluster scrubs the volume: never, daily, weekly, monthly (the default), or a " +
             "duration",
-            one => one.ScrubSeconds, (one, value) => one with { ScrubSeconds = value })
+            one => one.ScrubSeconds, (one, value) => one with { ScrubSeconds = value },
+            usual: ScrubSchedule.UsualSeconds)
         {
-            Row = view => view.ScrubSeconds is not { } seconds ? null : ("scrub",
-                $"every {Durations.Format(seconds)}; the next " +
-                $"{(view.IsScrubOverdue == true ? "was" : "is")} due at {view.ScrubDueAt:u}"),
+            Row = view => view.ScrubSeconds is not { } seconds ? ("scrub", "never") : ("scrub",
+                $"every {Durations.Format(seconds)}" + (view.ScrubDueAt is null ? ""
+                    : $"; the next {(view.IsScrubOverdue == true ? "was" : "is")} due " +
+                        $"at {view.ScrubDueAt:u}")),
         },
         new Policy<long>(
             "limit-iops", Amount("N", "a whole number", CountOf, count => $"{count}"),
@@ -156,16 +158,17 @@ internal abstract partial class VolumeSetting
     {
         private readonly Form<T> _form;
         private readonly string _help;
+        private readonly T _usual;
         private readonly Func<PolicySettings, T?> _valueIn;
         private readonly Func<PolicySettings, T?, PolicySettings> _with;
 
         public Policy(
             string key, Form<T> form, string help, Func<PolicySettings, T?> valueIn,
-            Func<PolicySettings, T?, PolicySettings> with)
+            Func<PolicySettings, T?, PolicySettings> with, T usual = default)
             : base(key)
         {
-            (_form, _help, _valueIn, _with) = (form, help, valueIn, with);
-            IsNamed = IsExported = view => valueIn(view) is not null;
+            (_form, _help, _valueIn, _with, _usual) = (form, help, valueIn, with, usual);
+            IsNamed = IsExported = view => !usual.Equals(valueIn(view) ?? default);
         }
 
         // Not an Option<T?>: for a Boolean, the parser would pass on only "true" and "false".
@@ -201,9 +204,8 @@ internal abstract partial class VolumeSetting
         public override string? WordOf(VolumeSettings wanted) =>
             _valueIn(wanted) is { } value ? _form.Write(value) : null;
 
-        // An older daemon does not know the member, and gives every volume the default.
         public override VolumeRequest AddTo(VolumeRequest request, VolumeSettings wanted) =>
-            _valueIn(wanted) is { } value && !value.Equals(default(T)) ? (VolumeRequest)_with(request, value)
+            _valueIn(wanted) is { } value && !value.Equals(_usual) ? (VolumeRequest)_with(request, value)
                 : request;
 
         public override VolumeSettings UnlessIn(VolumeView volume, VolumeSettings wanted) =>

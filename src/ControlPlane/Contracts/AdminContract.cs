@@ -57,7 +57,7 @@ internal sealed record VolumeRequest : PolicySettings
     /// <summary>Logical block size in bytes, 512 or 4096.</summary>
     public int BlockBytes { get; set; } = 4096;
 
-    /// <summary>Whether replicas keep checksums.</summary>
+    /// <summary>Whether every read is verified, so that none is zero-copy.</summary>
     public bool HasChecksums { get; init; }
 
     /// <summary>When a write is acknowledged; the default is applied.</summary>
@@ -208,6 +208,9 @@ internal sealed record VolumeSettings : PolicySettings
 
     /// <summary>Whether it may go on without absent replicas.</summary>
     public DegradePolicy? Degrade { get; init; }
+
+    /// <summary>Whether every read is verified, so that none is zero-copy.</summary>
+    public bool? HasChecksums { get; init; }
 
     /// <summary>The write quorum W.</summary>
     public int? WriteQuorum { get; init; }

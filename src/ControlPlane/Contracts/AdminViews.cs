@@ -133,7 +133,7 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>Logical block size in bytes.</summary>
     public required int BlockBytes { get; init; }
 
-    /// <summary>Whether replicas keep checksums.</summary>
+    /// <summary>Whether every read is verified, so that none is zero-copy.</summary>
     public required bool HasChecksums { get; init; }
 
     /// <summary>When a write is acknowledged, as it is set; its attachment tells what holds now.</summary>

@@ -27,7 +27,11 @@ internal sealed record PeerReplicaRequest
 
     public required int BlockBytes { get; init; }
 
+    /// <inheritdoc cref="VolumeRecord.WasCreatedWithChecksums"/>
     public bool HasChecksums { get; init; }
+
+    /// <summary>Whether the cluster's level allows files that release 0.5 refuses.</summary>
+    public bool? MayUpgrade { get; init; }
 
     /// <summary>
     /// Whether it is created with the volume, all zeros; otherwise it starts with no valid data and needs a
@@ -82,6 +86,9 @@ internal sealed record ReplicaStatus
 
     /// <summary>Corruption found on its disk; null if none is known.</summary>
     public string? Damage { get; init; }
+
+    /// <summary>Whether a scrub has filled in its checksums; null while it is closed or keeps none.</summary>
+    public bool? HasAllChecksums { get; init; }
 
     /// <summary>The room that its snapshots take; null if it has none.</summary>
     public long? SnapshotBytes { get; init; }

@@ -14,7 +14,10 @@ internal record PolicySettings
     /// <summary>The class of the disks for its replicas; empty for any, the default.</summary>
     public string? Class { get; init; }
 
-    /// <summary>The seconds between scheduled scrubs, from 10 to 366 days; 0 for none, the default.</summary>
+    /// <summary>
+    /// The seconds between scheduled scrubs, from 10 to 366 days; the default is 30 days. 0 is for none, and
+    /// a view then leaves it out.
+    /// </summary>
     public long? ScrubSeconds { get; init; }
 
     /// <summary>The most reads and writes in a second, from 10; 0 for no limit, the default.</summary>
@@ -53,7 +56,7 @@ internal record PolicySettings
             return before;
         }
 
-        return seconds == 0 ? null : new ScrubSchedule(seconds, nowMs, before?.LastMs);
+        return new ScrubSchedule(seconds, nowMs, before?.LastMs);
     }
 }
 

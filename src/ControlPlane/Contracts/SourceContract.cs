@@ -10,7 +10,7 @@ namespace Ublk.ControlPlane.Contracts;
 /// <param name="Id">Its ID.</param>
 /// <param name="SizeBytes">Its size.</param>
 /// <param name="BlockBytes">Its logical block.</param>
-/// <param name="HasChecksums">Whether its replicas keep checksums.</param>
+/// <param name="HasChecksums">Whether it was created with --checksums, and so announces 4 KiB blocks.</param>
 /// <param name="Acknowledges">When a write is acknowledged.</param>
 /// <param name="OnQuorumLoss">What happens while it has no quorum.</param>
 /// <param name="Failover">How it moves if its node fails.</param>
@@ -33,7 +33,8 @@ internal sealed record SourceView(
     public string? Successor { get; init; }
 
     public static SourceView Of(VolumeRecord volume) => new(
-        volume.Name, volume.Id, volume.Configuration.SizeBytes, volume.BlockBytes, volume.HasChecksums,
+        volume.Name, volume.Id, volume.Configuration.SizeBytes, volume.BlockBytes,
+        volume.WasCreatedWithChecksums,
         volume.Acknowledges, volume.OnQuorumLoss, volume.Failover)
     {
         Problem = volume.Unavailability, Common = volume.Common,

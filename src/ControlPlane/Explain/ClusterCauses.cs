@@ -92,8 +92,8 @@ internal static class ClusterCauses
         .Select(at => OfDeletedFile(s, at.Disk, at.Replica) ?? Findings.Of(
             FindingCode.DiskUnwritable, Severity.Warning,
             $"{at.Disk.Title()}, which has replica {at.Replica.Id} of volume {s.Volume}, " +
-            $"takes no new files{Phrase.InParentheses(at.Disk.Problem)}. It gets no new " +
-            "replicas until it does. Check that disk, and how it is mounted.",
+            $"gets no new replicas{Phrase.InParentheses(at.Disk.Problem)}. Check that disk, and how it is " +
+            "mounted.",
             OperatorCommand.ShowNode(at.Disk.Node)));
 
     private static Finding? OfDeletedFile(VolumeSituation s, DiskView disk, ReplicaStanding replica) =>

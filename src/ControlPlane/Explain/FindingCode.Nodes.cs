@@ -23,6 +23,7 @@ internal static partial class FindingCode
     /// Repair or remount it; <c>qublk disk list</c> shows the error. After the time of the setting
     /// <c>rebuild</c>, the cluster rebuilds the replicas that do not work on another disk. If its file was
     /// deleted, run <c>qublk disk drain DISK</c> on its node before a reboot or a restart of its pod.
+    /// Drain it too if it keeps returning wrong bytes.
     /// </remarks>
     public const string DiskUnwritable = "node-disk-unwritable";
 

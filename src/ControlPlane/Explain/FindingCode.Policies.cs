@@ -22,8 +22,7 @@ internal static partial class FindingCode
 
     /// <summary>A scheduled scrub is late by a day, or by its whole period.</summary>
     /// <remarks>
-    /// It needs two replicas or more, all in sync. <c>qublk status</c> shows the scrubs that run or have
-    /// failed.
+    /// All replicas must be in sync. <c>qublk status</c> shows the scrubs that run or have failed.
     /// </remarks>
     public const string ScrubOverdue = "scheduled-scrub-overdue";
 

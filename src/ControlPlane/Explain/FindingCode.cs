@@ -294,8 +294,7 @@ internal static partial class FindingCode
 
     /// <summary>A replica's disk has corrupted data.</summary>
     /// <remarks>
-    /// Run <c>qublk volume scrub VOLUME</c> while the volume is served. If corruption recurs, replace the
-    /// disk.
+    /// The cluster repairs it if another replica has the data. If corruption recurs, replace the disk.
     /// </remarks>
     public const string ReplicaDamaged = "replica-damaged";
 
@@ -316,8 +315,8 @@ internal static partial class FindingCode
     /// <remarks>Run <c>qublk volume scrub VOLUME</c> when the replicas are in sync.</remarks>
     public const string ScrubIncomplete = "scrub-incomplete";
 
-    /// <summary>Corruption was found on a volume without checksums. Only a scrub can detect more.</summary>
-    /// <remarks>Scrub regularly, or copy the data to a new volume created with checksums.</remarks>
+    /// <summary>Corruption was found on a volume that lacks checksums, as one of release 0.5 does.</summary>
+    /// <remarks>Finish the upgrade, and mend what a scrub cannot repair.</remarks>
     public const string ChecksumsOff = "checksums-off";
 
     // Backups.

@@ -25,7 +25,7 @@ internal static class FindingSummaries
         [FindingCode.DetachedDegraded] = "a replica is away, or had a power cut",
         [FindingCode.DetachedTooFew] = "too few replicas answer for an attach",
         [FindingCode.DiskNearlyFull] = "a replica's disk is nearly full",
-        [FindingCode.DiskUnwritable] = "a replica's disk takes no new files",
+        [FindingCode.DiskUnwritable] = "a replica's disk takes no new replicas",
         [FindingCode.Filling] = "the data of the source has not all arrived",
         [FindingCode.FrontendMissing] = "a device, NBD address or socket is missing",
         [FindingCode.HookFailed] = "the start hook has failed",

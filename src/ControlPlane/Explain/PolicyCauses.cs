@@ -45,27 +45,14 @@ internal static class PolicyCauses
         (string id, long nowMs) = (s.Facts.Record.Id, s.Facts.Now.ToUnixTimeMilliseconds());
         if (PoliciesOf(s).Scrub is { } scrub && scrub.IsOverdue(id, nowMs))
         {
-            string why = WhyNotScrubbed(s);
+            string why = s.Facts.View.Replicas.All(replica => replica.IsWell())
+                ? "It is running, has failed, or waits for other work on its nodes"
+                : "It waits until all replicas are in sync";
             yield return Findings.Of(FindingCode.ScrubOverdue, Severity.Warning,
                 $"the scheduled scrub of volume {s.Volume} was due " +
-                $"{Durations.Format((nowMs - scrub.DueMs(id, nowMs)) / 1000)} ago. {why}.",
+                $"{Durations.Format((nowMs - scrub.DueMs(id, nowMs)!.Value) / 1000)} ago. {why}.",
                 OperatorCommand.Status);
         }
-    }
-
-    private static string WhyNotScrubbed(VolumeSituation s)
-    {
-        if (s.Deciding.Count() < 2)
-        {
-            return "It has no second replica to compare with";
-        }
-
-        if (s.Facts.View.Replicas.All(replica => replica.IsWell()))
-        {
-            return "It is running, has failed, or waits for other work on its nodes";
-        }
-
-        return "It waits until all replicas are in sync";
     }
 
     // The advice is not the detach, which would cut NBD clients off.

@@ -186,10 +186,11 @@ internal static class ReplicaCauses
             $"the disk of {Of(s, replica)} has corrupted data: {Phrase.OneLine(replica.View!.Damage!)}. " +
             (IsStored(s, replica) && !s.Facts.Record.HasChecksums ? "Reads may return that data. "
                 : "The other replicas serve I/O if possible. ") +
-            (s.Phase == VolumePhase.Serving || IsStored(s, replica)
-                ? "A scrub restores the data that most replicas have; repeated corruption means that the " +
-                    "disk is failing."
-                : "A scrub can repair it once the volume is served."),
+            (s.Facts.Record.HasChecksums
+                ? "The cluster repairs it if another replica has the data; repeated corruption means that " +
+                    "the disk is failing."
+                : "A scrub restores the data that most replicas have; repeated corruption means that the " +
+                    "disk is failing."),
             s.CanScrub || IsStored(s, replica)
                 ? OperatorCommand.Scrub(s.Volume) : OperatorCommand.Show(s.Volume)));
 

@@ -5,7 +5,7 @@ using Ublk.Replication.Primary;
 
 namespace Ublk.ControlPlane.Explain;
 
-/// <summary>The results of the last scrub, and the limits of a volume without checksums.</summary>
+/// <summary>The results of the last scrub, and the limits of a volume that has no checksums yet.</summary>
 internal static class ScrubCauses
 {
     /// <summary>The causes, most severe first.</summary>
@@ -81,9 +81,9 @@ internal static class ScrubCauses
         if (isInDoubt && !s.Facts.Record.HasChecksums)
         {
             yield return Findings.Of(FindingCode.ChecksumsOff, Severity.Note,
-                $"replicas of volume {s.Volume} keep no checksums: only a scrub detects corruption, and it " +
-                "can identify the correct data only if most replicas agree. Checksums can be enabled only " +
-                "when a volume is created.", null);
+                $"replicas of volume {s.Volume} have no checksums of their older data yet: only a scrub " +
+                "detects corruption, and it can identify the correct data only if most replicas agree. " +
+                "They get checksums when all nodes are upgraded and the replicas agree.", null);
         }
     }
 

@@ -122,7 +122,7 @@ internal sealed class VolumeSituation
 
     /// <summary>Whether a scrub can start, has two replicas to compare, and can write its repairs.</summary>
     public bool CanScrub => Phase == VolumePhase.Serving && IsCurrent && Spare >= 0 &&
-        Deciding.Count(replica => replica.IsInSync) > 1;
+        Deciding.Count(replica => replica.IsInSync) >= Math.Min(2, Deciding.Count());
 
     /// <summary>The effect of losing one more replica; null while the volume is not served.</summary>
     public NextLoss? NextLoss => field ??= NextLoss.Of(this);

@@ -42,5 +42,6 @@ internal sealed record Ability(int Level, string Name, string Description)
         new(18, "digit-names", "snapshots whose names begin with a digit"),
         new(18, "services", "service create"),
         new(19, "replica-numbers", "unused numbers for new replicas after metadata recover"),
+        new(19, "checksums", "checksums and monthly scrubs for all volumes; volume set --checksums"),
     ];
 }

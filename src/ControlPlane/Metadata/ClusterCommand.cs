@@ -176,6 +176,7 @@ internal sealed record CreateVolume(
     string Name, string Id, long SizeBytes, int BlockBytes, int WriteQuorum,
     IReadOnlyList<ReplicaSpecification> Replicas) : ClusterCommand
 {
+    /// <inheritdoc cref="VolumeRecord.WasCreatedWithChecksums"/>
     public bool HasChecksums { get; init; }
 
     public Acknowledgement Acknowledges { get; init; }
@@ -236,6 +237,10 @@ internal sealed record ChangeVolume(string Volume, ulong Version) : ClusterComma
 
     /// <summary>True to clear <see cref="VolumeRecord.Failovers"/>, which a wrong clock has dated.</summary>
     public bool? ForgetsFailovers { get; init; }
+
+    public bool? VerifiesEveryRead { get; init; }
+
+    public bool? IsConverted { get; init; }
 }
 
 /// <summary>Removes the record of a volume whose replicas have been deleted.</summary>

@@ -57,7 +57,8 @@ internal static partial class ClusterMachine
         Id = create.Id,
         HasHashedSerial = create.HasHashedSerial,
         BlockBytes = create.BlockBytes,
-        HasChecksums = create.HasChecksums,
+        WasCreatedWithChecksums = create.HasChecksums,
+        IsConverted = create.Level >= ClusterRules.ChecksumLevel ? true : null,
         Acknowledges = create.Acknowledges,
         OnQuorumLoss = create.OnQuorumLoss,
         Failover = create.Failover,
@@ -139,6 +140,8 @@ internal static partial class ClusterMachine
             Failover = change.Failover ?? volume.Failover,
             Failovers = change.ForgetsFailovers == true ? null : volume.Failovers,
             Degrade = change.Degrade ?? volume.Degrade,
+            StoredVerifiesEveryRead = change.VerifiesEveryRead ?? volume.StoredVerifiesEveryRead,
+            IsConverted = change.IsConverted ?? volume.IsConverted,
             IsLatched = change.Degrade is not { } degrade || degrade == volume.Degrade
                 ? volume.IsLatched : degrade == DegradePolicy.Auto,
         });

@@ -29,6 +29,9 @@ internal static class ClusterRules
     /// <summary>The level of this release (<see cref="ClusterState.Level"/>).</summary>
     public const int Level = 19;
 
+    /// <summary>From this level on, all replicas have checksums.</summary>
+    public const int ChecksumLevel = 19;
+
     /// <summary>The level of the previous release, which is the oldest that runs beside this one.</summary>
     public const int PreviousLevel = 18;
 

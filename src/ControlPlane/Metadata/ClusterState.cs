@@ -181,6 +181,9 @@ internal sealed record ClusterState
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public int Level { get; init; }
 
+    [JsonIgnore]
+    public bool HasChecksumLevel => Level >= ClusterRules.ChecksumLevel;
+
     /// <summary>
     /// The multiple of a disk's free space that may be promised to volumes: 1 to
     /// <see cref="ClusterRules.MaxOvercommit"/>.

@@ -16,6 +16,8 @@ internal static class CommandLevels
         RaiseLevel or
         BeginJob { Job: { StoredKind: not null } or { StoredReplica: not null } or { WasCancelled: true } } or
         EndJobStep { Cancels: true } or
+        ChangeVolume { VerifiesEveryRead: not null } or ChangeVolume { IsConverted: not null } or
+        CreateVolume { Policies.Scrub.IsNever: true } or SetPolicies { Policies.Scrub.IsNever: true } or
         ChangeStandby { Trouble: not null } or
         BeginStandby { Standby.StoredTrouble: not null };
 
@@ -31,6 +33,10 @@ internal static class CommandLevels
         // Release 0.5 takes this level from its own table, whether or not the command names it.
         PauseVolumes => command with { Level = ClusterRules.PreviousLevel },
         BeginJob begin => begin with { Job = begin.Job with { StoredKind = null, StoredReplica = null } },
+        CreateVolume { Policies: { Scrub.IsNever: true } policies } create =>
+            create with { Policies = (policies with { Scrub = null }).ToStore() },
+        SetPolicies { Policies: { Scrub.IsNever: true } policies } set =>
+            set with { Policies = (policies with { Scrub = null }).ToStore() },
         EndJobStep end => end with { Cancels = false },
         ChangeStandby { Trouble: { } trouble } change =>
             change with { Trouble = null, Problem = ReleasedTexts.TextOf(trouble) },

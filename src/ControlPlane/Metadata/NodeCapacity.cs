@@ -6,7 +6,7 @@ namespace Ublk.ControlPlane.Metadata;
 /// <summary>The space of a node's disk, as last reported.</summary>
 /// <param name="FreeBytes">Free bytes on the disk.</param>
 /// <param name="PromisedBytes">Bytes by which its replicas may still grow.</param>
-/// <param name="DiskProblem">Why the disk takes no new files; null if it does.</param>
+/// <param name="DiskProblem">Why the disk takes no new replicas; null if it does.</param>
 internal readonly record struct NodeCapacity(
     uint Node, long FreeBytes, long PromisedBytes = 0, string? DiskProblem = null)
 {
@@ -20,7 +20,7 @@ internal readonly record struct NodeCapacity(
 
     /// <summary>Why it takes no replica whatever its room, as said of its node; null if it does.</summary>
     public string? Obstacle =>
-        Refusal ?? (DiskProblem is null ? null : $"has a disk that takes no new files ({DiskProblem})");
+        Refusal ?? (DiskProblem is null ? null : $"has a disk that takes no new replicas ({DiskProblem})");
 
     private long KeptBytes { get; init; }
 

@@ -41,7 +41,7 @@ internal static class PolicyRules
         $"volume {volume} is protected from deletion; to lift that: qublk volume unprotect {volume}";
 
     private static string? ProblemOfScrub(long seconds) =>
-        seconds is >= LeastScrubSeconds and <= MostScrubSeconds ? null
+        seconds is 0 or (>= LeastScrubSeconds and <= MostScrubSeconds) ? null
             : $"a scrub every {seconds} s is out of range: use {LeastScrubSeconds} s to 366 days";
 
     private static string? ProblemOf(IoLimits limits)

@@ -6,8 +6,8 @@ internal static class ReplicaLimit
     // Each has a connection and several memory mappings, of which Linux allows 65,530 by default.
     private const int Most = 8000;
 
-    // Five files, and one of checksums or its writer's connection.
-    private const int FilesOfReplica = 6;
+    // Six files, and its writer's connection.
+    private const int FilesOfReplica = 7;
     private const int OtherFiles = 256;
 
     /// <summary>The limit of a process that may open so many files.</summary>

@@ -48,7 +48,7 @@ internal sealed record VolumePolicies
     /// <summary>The class of the disks for its replicas; null for any.</summary>
     public string? Class { get; init; }
 
-    /// <summary>Null for no scheduled scrubs.</summary>
+    /// <summary>Null for a volume of release 0.5 that had none. Its first scrub makes it monthly.</summary>
     public ScrubSchedule? Scrub { get; init; }
 
     public IoLimits Limits { get; init; }

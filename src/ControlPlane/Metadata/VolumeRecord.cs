@@ -95,8 +95,24 @@ internal sealed record VolumeRecord
     /// <summary>Logical block in bytes.</summary>
     public required int BlockBytes { get; init; }
 
-    /// <summary>Whether replicas keep checksums.</summary>
-    public bool HasChecksums { get; init; }
+    /// <summary>Whether it was created with --checksums, which gave it a physical block of 4 KiB.</summary>
+    [JsonPropertyName("hasChecksums")]
+    public bool WasCreatedWithChecksums { get; init; }
+
+    /// <summary>The setting 'checksums' if it was changed later.</summary>
+    [JsonPropertyName("verifiesEveryRead")]
+    public bool? StoredVerifiesEveryRead { get; init; }
+
+    /// <summary>Whether no read is zero-copy, not even of a block that was just verified.</summary>
+    [JsonIgnore]
+    public bool VerifiesEveryRead => StoredVerifiesEveryRead ?? WasCreatedWithChecksums;
+
+    /// <summary>Whether its replicas have checksums of all their data; null if nobody has said so.</summary>
+    public bool? IsConverted { get; init; }
+
+    /// <summary>False for a volume of release 0.5, or after a loss of checksums, until a scrub.</summary>
+    [JsonIgnore]
+    public bool HasChecksums => IsConverted ?? WasCreatedWithChecksums;
 
     public Acknowledgement Acknowledges { get; init; }
 

@@ -105,7 +105,13 @@ internal sealed class UblkPayloads : IPayloadWaiter, IUblkRegistrationOwner
     /// Submits a request with pool memory, because the target cannot use its registered pages.
     /// </summary>
     /// <param name="slot">The request; it has no memory yet.</param>
-    public void RouteThroughMemory(int slot)
+    public void Reroute(int slot)
+    {
+        CountPages(_requests[slot], -1);
+        RouteThroughMemory(slot);
+    }
+
+    private void RouteThroughMemory(int slot)
     {
         ref UblkRequest request = ref _requests[slot];
         CountCopy(request);
@@ -200,8 +206,7 @@ internal sealed class UblkPayloads : IPayloadWaiter, IUblkRegistrationOwner
             return;
         }
 
-        bool isRead = request.Operation == BlockOperation.Read;
-        _counters[isRead ? UblkCounter.ReadsIntoRequest : UblkCounter.WritesFromRequest]++;
+        CountPages(request, 1);
         _owner.OnPayloadReady(slot, IoBuffer.Registered(place, request.LengthBytes));
     }
 
@@ -214,6 +219,10 @@ internal sealed class UblkPayloads : IPayloadWaiter, IUblkRegistrationOwner
 
     private IoBuffer InTagMemory(in UblkRequest request) =>
         MemoryOf(request.Tag).Slice(0, request.LengthBytes);
+
+    private void CountPages(in UblkRequest request, int count) =>
+        _counters[request.Operation == BlockOperation.Read
+            ? UblkCounter.ReadsIntoRequest : UblkCounter.WritesFromRequest] += count;
 
     private void CountCopy(in UblkRequest request) => _counters[request.Operation == BlockOperation.Read
         ? UblkCounter.ReadsThroughMemory : UblkCounter.WritesFromCopy]++;

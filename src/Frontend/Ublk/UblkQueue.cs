@@ -119,7 +119,7 @@ public sealed class UblkQueue : IUblkCommandSink, IBlockCompletion, IUblkPayload
 
         if (status == BlockStatus.NeedsMemory && !request.HasMemory)
         {
-            _payloads.RouteThroughMemory(slot);
+            _payloads.Reroute(slot);
             return;
         }
 

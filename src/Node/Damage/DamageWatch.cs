@@ -14,15 +14,15 @@ internal sealed class DamageWatch(ClusterAccess cluster, TimeProvider time)
     private INodeStorage Own => cluster.Node.Storage;
 
     public Task RunAsync(CancellationToken ending) => Rounds.RepeatAsync(
-        ended => Task.WhenAll(ReportScrubsAsync(), ReportReadsAsync(), ReportCopiesAsync()).WaitAsync(ended),
+        ended => Task.WhenAll(ReportScrubsAsync(), ReportReadsAsync(), ReportCopiesAsync(), ReportLossAsync())
+            .WaitAsync(ended),
         s_round, time, ending);
 
     private async Task ReportScrubsAsync()
     {
         foreach ((string id, ScrubState? scrub) in Own.Scrubs)
         {
-            if (scrub.Finding() is { } found &&
-                cluster.Metadata.State.VolumeWithId(id) is { WholeGroup.Replicas.Count: > 1 } volume)
+            if (scrub.Finding() is { } found && cluster.Metadata.State.VolumeWithId(id) is { } volume)
             {
                 await cluster.ReportDamageAsync(volume, [found], []);
             }
@@ -31,11 +31,6 @@ internal sealed class DamageWatch(ClusterAccess cluster, TimeProvider time)
 
     private async Task ReportReadsAsync()
     {
-        if (!cluster.Metadata.State.Volumes.Any(volume => volume.HasChecksums))
-        {
-            return;
-        }
-
         foreach ((ReplicaName name, string text) in await Own.DamageAsync())
         {
             if (cluster.Metadata.State.VolumeWithId(name.Volume) is { } volume &&
@@ -49,6 +44,35 @@ internal sealed class DamageWatch(ClusterAccess cluster, TimeProvider time)
                 {
                     await cluster.ReportDamageAsync(volume, [], found);
                 }
+            }
+        }
+    }
+
+    // The volume is then treated as one without checksums, and so is scrubbed.
+    private async Task ReportLossAsync()
+    {
+        ClusterState state = cluster.Metadata.State;
+        foreach (ReplicaName name in state.HasChecksumLevel ? await Own.UnfilledAsync() : [])
+        {
+            if (state.VolumeWithId(name.Volume) is not { HasChecksums: true } volume ||
+                !volume.IsWanted(name.Replica))
+            {
+                continue;
+            }
+
+            try
+            {
+                var loss = new ChangeVolume(volume.Name, volume.Version) { IsConverted = false };
+                if ((await cluster.Metadata.ExecuteAsync(loss, default)).Status == CommandStatus.Done)
+                {
+                    cluster.Tell(volume.Name, EventKinds.ChecksumsLost,
+                        $"replica {name.Replica} of volume {volume.Name} has lost its checksums; a scrub " +
+                        "fills them in again");
+                }
+            }
+            catch (MetadataException)
+            {
+                // The next round tries again.
             }
         }
     }

@@ -1,4 +1,3 @@
-using System.Buffers;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -7,7 +6,6 @@ using Ublk.Node.Snapshots;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Upkeep;
 using Ublk.Replication.Runtime;
-using Ublk.Replication.Snapshots;
 using static Ublk.Node.Upkeep.Decision;
 
 namespace Ublk.Node.Damage;
@@ -22,7 +20,7 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
         goal.TakeSlots(_volume.Replicas, sender: null);
 
         // Snapshots may share damaged blocks, so they are verified after a finding too.
-        Decision images = CheckImages(readsLoneReplica: _first.Damage is not null);
+        Decision images = CheckImages();
         if (images is not End { Code: ExitCode.Success or ExitCode.BadImage } compared)
         {
             return images;
@@ -68,7 +66,7 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
             return restore;
         }
 
-        return CheckImages(readsLoneReplica: true) switch
+        return CheckImages() switch
         {
             End { IsReached: true } => restore,
             End failure => failure with
@@ -80,18 +78,15 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
     }
 
     // Fails unless it clears the findings that the volume had at the beginning.
-    private Decision CheckImages(bool readsLoneReplica)
+    private Decision CheckImages()
     {
-        bool isLone = readsLoneReplica && _volume.WholeGroup.Replicas.Count == 1;
-        if (!goal.HasDone(ActionKind.CheckImages) &&
-            (goal.NeedWriter() ?? (isLone ? null : NeedComparison())) is { } busy)
+        if (!goal.HasDone(ActionKind.CheckImages) && (goal.NeedWriter() ?? NeedComparison()) is { } busy)
         {
             return busy;
         }
 
-        if (goal.Ask<End>(
-            ActionKind.CheckImages, isLone ? "reading the only replica" : "comparing the replicas",
-            isLone ? ReadAllAsync : RecordAsync, out End result) is { } acting)
+        if (goal.Ask<End>(ActionKind.CheckImages, "comparing the replicas", RecordAsync, out End result)
+            is { } acting)
         {
             return acting;
         }
@@ -134,35 +129,21 @@ internal sealed class ScrubPlan(Goal goal, DueStep due)
     private async Task<End> RecordAsync(ClusterAccess cluster, CancellationToken ended)
     {
         (ScrubState scrub, IReadOnlyList<PlaceReport> places) = (goal.Writer!.Scrub!, goal.Writer.Places);
-        if (_volume.Policies.Scrub is not null && !scrub.IsBrokenOff && places.Count > 1 &&
+        if ((_volume.Policies.Scrub is not null || goal.State.HasChecksumLevel) && !scrub.IsBrokenOff &&
             places.All(place => place.Stage == ReplicaStage.InSync))
         {
+            long nowMs = goal.Round.UnixMs;
             await cluster.ChangePoliciesAsync(
                 _volume,
-                now => now.Policies.Scrub is not { } schedule ? now.Policies
-                    : now.Policies with { Scrub = schedule with { LastMs = goal.Round.UnixMs } },
+                now => now.Policies with
+                {
+                    Scrub = (now.Policies.Scrub ?? ScrubSchedule.Usual(nowMs)) with { LastMs = nowMs },
+                },
                 ended);
         }
 
         return scrub.IsClean
             ? new(scrub.Result!) : new($"{scrub.Result}; {goal.SeeExplain}", ExitCode.BadImage);
-    }
-
-    private async Task<End> ReadAllAsync(ClusterAccess cluster, CancellationToken ended)
-    {
-        ReplicaRecord replica = ClusterAccess.ReplicaIn(_volume, _volume.WholeGroup.Replicas[0]);
-        StreamPoint point = await cluster.AskAsync(
-            _volume.Attachment!.Node, SnapshotRpcs.Position, new(new(_volume.Name, _volume.Id), false),
-            ended);
-        await using RemoteReading cut = await cluster.CutAsync(_volume, replica, point, ended);
-        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(IFrozenImage.MaxReadBytes);
-        foreach (ByteRange piece in DataRanges.Pieces(await cut.DataAsync(ended), IFrozenImage.MaxReadBytes))
-        {
-            await cut.ReadAsync(piece.OffsetBytes, lent.Memory[..(int)piece.LengthBytes], ended);
-        }
-
-        await cluster.ReportDamageAsync(_volume, [], _volume.ImageDamage());
-        return new End("read all data of the only replica");
     }
 
     private Task<(string Node, CopyScrubReport? Report)[]> VerifyCopiesAsync(

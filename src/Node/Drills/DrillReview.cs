@@ -202,7 +202,11 @@ internal sealed class DrillReview
             ],
             { Harm: Harm.DiskError } => [Found(FindingCode.ReplicaDiskFailed)],
             { Harm: Harm.DiskFull } => [Found(FindingCode.ReplicaNoSpace)],
-            { Harm: Harm.Rot } => [SignOfRot(seen.Scrub)],
+            { Harm: Harm.Rot } =>
+            [
+                ("a client read the damaged block",
+                    _target.Events.Any(one => one is { Block: DrillLoad.ColdBlock, Type: EventType.Ok })),
+            ],
             { Silences: true } =>
             [
                 ($"the cluster found node {target} silent", _evidence.Nodes.SelectMany(node => node.Records)
@@ -215,13 +219,6 @@ internal sealed class DrillReview
             ],
             _ => [],
         };
-    }
-
-    private static (string Text, bool IsSeen) SignOfRot(ScrubState? scrub)
-    {
-        const string Sign = "the scrub named exactly that block";
-        return scrub is { FirstDifferenceBytes: RotFault.Offset, BlocksRepaired: 1, BlocksNotRepaired: 0 }
-            ? (Sign, true) : ($"{Sign} ({scrub?.Result ?? "no scrub ended"})", false);
     }
 
     private string[] ShownBy(VerdictFacts facts) =>

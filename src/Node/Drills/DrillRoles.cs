@@ -83,6 +83,8 @@ internal sealed record DrillRoles
                     : $"a node that {(hitsHost ? "serves" : "stores")} volume {volume.Name}"));
         }
 
+        // A client reads the replica of its own host.
+        host = scenario.Harm == Harm.Rot ? target : host;
         int quorum = volume?.Configuration.Group.WriteQuorum ??
             QuorumRule.Majority(Math.Max(replicas.Length, 1)).WriteQuorum;
         IEnumerable<uint> away = replicas.Concat(active).Intersect(active).Where(node => node != host);
@@ -101,7 +103,7 @@ internal sealed record DrillRoles
             },
             Others = scenario switch
             {
-                { Moves: true } => [.. away.Take(1)],
+                { Moves: true } or { Harm: Harm.Rot } => [.. away.Take(1)],
                 { Harm: Harm.QuorumLost } => [.. away.Take(QuorumRule.RecoveryOf(replicas.Length, quorum))],
                 _ => [target],
             },

@@ -173,7 +173,6 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
         if (machine.Stage == DrillStage.Ending && before != DrillStage.Ending)
         {
             watch.EndFault();
-            _ = await ExitCodes.ProblemOfAsync(ScrubRotAsync());
         }
 
         (EventKind Step, string? Text)[] steps =
@@ -190,16 +189,6 @@ internal sealed class DrillRun(DrillContext services, OpenDrill drill)
         foreach ((EventKind step, string? text) in steps.Where(one => one.Text is not null))
         {
             await RecordAsync(step, text!);
-        }
-    }
-
-    private async Task ScrubRotAsync()
-    {
-        if (_request.Scenario.Harm == Harm.Rot)
-        {
-            await services.Cluster.AskAsync(
-                _request.Roles.Host, NodeRpcs.Scrub, new PeerScrubRequest(DrillVolume.Name),
-                CancellationToken.None);
         }
     }
 

@@ -259,7 +259,7 @@ internal sealed class DrillService
         {
             Name = DrillVolume.Name, SizeBytes = DrillLoad.VolumeBytes, WriteQuorum = asked.Roles.WriteQuorum,
             Nodes = [.. asked.Roles.Replicas.Select(id => drill.Nodes.First(node => node.Id == id).Name)],
-            HasChecksums = model?.HasChecksums ?? asked.Scenario.Harm == Harm.Rot,
+            HasChecksums = model is { VerifiesEveryRead: true },
             Acknowledges = model?.Acknowledges ?? default,
             Failover = asked.Scenario.Silences ? FailoverPolicy.Auto : FailoverPolicy.Manual,
             Degrade = asked.Roles.Degrades ? DegradePolicy.Auto : DegradePolicy.Never,

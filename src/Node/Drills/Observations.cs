@@ -14,9 +14,6 @@ internal sealed class Observations(OpenDrill drill)
     private readonly Dictionary<string, Watched> _volumes = new(StringComparer.Ordinal);
     private readonly SortedDictionary<DrillStage, (int Runs, int Failures)> _probes = [];
 
-    /// <summary>The last news of the drill volume's scrub; null without any.</summary>
-    public ScrubState? Scrub { get; private set; }
-
     /// <summary>The nodes that had the drill volume, in order.</summary>
     public List<string> Hosts { get; } = [];
 
@@ -53,7 +50,6 @@ internal sealed class Observations(OpenDrill drill)
     public void See(ClusterObservation observation, bool isArmed)
     {
         VolumeObservation? drilled = observation.DrillVolumeOf(drill.Order);
-        Scrub = drilled?.Scrub ?? Scrub;
         if (drilled?.View.Attachment?.Node is { } host && Hosts.LastOrDefault() != host)
         {
             Hosts.Add(host);
@@ -74,9 +70,8 @@ internal sealed class Observations(OpenDrill drill)
                 one => drill.Report.Affected.Any(named => named.Volume == one.View.Name))];
         Array.ForEach(affected, volume => Watch(volume, observation.AtNs));
 
-        // A scrub repairs a rotten block on its way, but says what it has found only at its end.
-        InSyncNs = drilled is { View.Health: VolumeHealth.Healthy, Scrub: not { IsRunning: true } } &&
-            affected.All(IsInSync) ? observation.AtNs : null;
+        InSyncNs = drilled is { View.Health: VolumeHealth.Healthy } && affected.All(IsInSync)
+            ? observation.AtNs : null;
     }
 
     public void HearProbe(DrillStage stage, bool hasFailed)

@@ -80,6 +80,9 @@ internal interface INodeStorage
     /// <summary>What reads have found in the replicas since they were opened.</summary>
     Task<Dictionary<ReplicaName, string>> DamageAsync();
 
+    /// <summary>The open replicas that have data without checksums.</summary>
+    Task<ReplicaName[]> UnfilledAsync();
+
     bool IsReadable(string disk);
 
     /// <summary>Makes the folder of a new disk, or requires that of a known one.</summary>

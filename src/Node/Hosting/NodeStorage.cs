@@ -37,6 +37,8 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
 
     public Task<Dictionary<ReplicaName, string>> DamageAsync() => Replicas.DamageAsync();
 
+    public Task<ReplicaName[]> UnfilledAsync() => Replicas.UnfilledAsync();
+
     public bool IsReadable(string disk) => Own.Find(disk) is { IsReadable: true };
 
     public Task<DiskRecord> PrepareDiskAsync(DiskRecord disk, bool isNew) =>

@@ -216,8 +216,8 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
             KeptFreeOfData = settings.KeepFree.BytesOf,
         };
         NodeLoops loops = isWitness ? NodeLoops.None() : await StartLoopsAsync(
-            identity with { Address = address }, lives, settings, credentials, disks, context, log,
-            (volume, replica, loop) => VolumePlaces.FindPeer(volume, replica, metadata, book, loop));
+            identity with { Address = address }, lives, settings, credentials, disks, context, log, metadata,
+            book);
         var replicas = new NodeReplicas(directory, metadata, disks, loops, time);
         await replicas.StartAsync();
         loops.Open();
@@ -370,8 +370,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
 
     private static Task<NodeLoops> StartLoopsAsync(
         NodeIdentity identity, NodeLives lives, NodeSettings settings, NodeCredentials credentials,
-        NodeDisks disks, NodeContext context, ILogger log,
-        Func<VolumeId, ReplicaId, NodeLoop, ReplicaPeerOptions?> findPeer)
+        NodeDisks disks, NodeContext context, ILogger log, ClusterMetadata metadata, AddressBook book)
     {
         IPEndPoint listen = ListenPorts.At(settings.Listen, NodePorts.Sessions(identity.Address));
         return ListenPorts.BoundAsync(listen, NodeLoops.StartAsync(
@@ -392,7 +391,9 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
                 Contention = disks.First.Contention,
                 Processor = settings.Processor,
                 Polls = settings.Polling == OnOff.On,
-                FindPeer = findPeer,
+                MayUpgrade = () => metadata.State.HasChecksumLevel,
+                FindPeer = (volume, replica, loop) =>
+                    VolumePlaces.FindPeer(volume, replica, metadata, book, loop),
                 OnRefused = (peer, end) => PeerLog.Refused(log, peer, end.Text),
                 OnFault = context.OnFault,
             },

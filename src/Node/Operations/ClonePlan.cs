@@ -11,7 +11,7 @@ namespace Ublk.Node.Operations;
 internal sealed record ClonePlan(
     RestoreRecord Restore, IReadOnlyList<(ReplicaRecord Beside, long Bytes)> Shareable)
 {
-    /// <summary>Whether its source has checksums. The clone then has them too.</summary>
+    /// <summary>Whether its source was created with --checksums. The clone then is too.</summary>
     public bool HasChecksums { get; init; }
 
     /// <summary>Null if the request is not for a clone.</summary>
@@ -40,7 +40,7 @@ internal sealed record ClonePlan(
         bool mayShare = !found.Volume.ImageDamage().Any();
         FoundCopy[] copies =
             [.. found.Copies.Where(copy => mayShare && copy.Stored.Record.Method == SnapshotMethod.Reflink)];
-        if (copies.Length > 0 && !request.HasChecksums && !found.Volume.HasChecksums)
+        if (copies.Length > 0)
         {
             copies = await VerifiedAsync(cluster, copies, cancellationToken);
             found = await FindAsync();
@@ -53,7 +53,7 @@ internal sealed record ClonePlan(
                join copy in copies on CopyPlace.Of(replica) equals copy.Place
                where !found.IsDamagedAt(copy.Place)
                select (replica, copy.Stored.DataBytes),
-        ]) { HasChecksums = found.Volume.HasChecksums };
+        ]) { HasChecksums = found.Volume.WasCreatedWithChecksums };
     }
 
     /// <summary>What a replica on a disk would share; null if it cannot.</summary>
@@ -61,8 +61,8 @@ internal sealed record ClonePlan(
         Shareable.Where(copy => copy.Beside.IsOn(node, disk)).Select(copy => (long?)copy.Bytes)
             .FirstOrDefault();
 
-    // A clone without checksums would not notice damage later. A copy whose check takes too long is not
-    // shared; the job that fills the clone checks all that it reads.
+    // A clone may have no other replica to repair a damaged block from. A copy whose check takes too long is
+    // not shared; the job that fills the clone checks all that it reads.
     private static async Task<FoundCopy[]> VerifiedAsync(
         ClusterAccess cluster, FoundCopy[] copies, CancellationToken cancellationToken)
     {

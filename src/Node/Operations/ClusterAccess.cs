@@ -215,7 +215,8 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
         Incarnation = replica.Incarnation,
         SizeBytes = volume.Configuration.SizeBytes,
         BlockBytes = volume.BlockBytes,
-        HasChecksums = volume.HasChecksums,
+        HasChecksums = volume.WasCreatedWithChecksums,
+        MayUpgrade = volume.IsConverted is null ? null : true,
         IsFirst = isFirst,
     };
 

@@ -302,7 +302,7 @@ internal sealed class ObservedCluster
             Id = volume.Id,
             SizeBytes = configuration.SizeBytes,
             BlockBytes = volume.BlockBytes,
-            HasChecksums = volume.HasChecksums,
+            HasChecksums = volume.VerifiesEveryRead,
             Acknowledges = volume.Acknowledges,
             OnQuorumLoss = volume.OnQuorumLoss,
             Failover = volume.Failover,

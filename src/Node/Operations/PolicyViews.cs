@@ -3,21 +3,22 @@ using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Node.Operations;
 
-/// <summary>Shows a volume's policies. A value that is the default is left out.</summary>
+/// <summary>Shows a volume's policies. A value that means none is left out.</summary>
 internal static class PolicyViews
 {
     public static VolumeView WithPolicies(this VolumeView view, VolumeRecord volume, DateTimeOffset now)
     {
         long nowMs = now.ToUnixTimeMilliseconds();
-        return volume.StoredPolicies is not { } policies ? view : view with
+        VolumePolicies policies = volume.Policies;
+        return view with
         {
             WantedReplicas = policies.Goal?.Replicas,
             WantedReplicasQuorum = policies.Goal?.WriteQuorum,
             Local = UnlessDefault(policies.Local),
             Class = policies.Class,
-            ScrubSeconds = policies.Scrub?.EverySeconds,
-            ScrubDueAt = policies.Scrub is { } scrub
-                ? DateTimeOffset.FromUnixTimeMilliseconds(scrub.DueMs(volume.Id, nowMs)) : null,
+            ScrubSeconds = UnlessDefault(policies.Scrub?.EverySeconds ?? ScrubSchedule.UsualSeconds),
+            ScrubDueAt = policies.Scrub?.DueMs(volume.Id, nowMs) is { } dueMs
+                ? DateTimeOffset.FromUnixTimeMilliseconds(dueMs) : null,
             IsScrubOverdue = UnlessDefault(policies.Scrub?.IsOverdue(volume.Id, nowMs) == true),
             LimitIops = UnlessDefault(policies.Limits.Iops),
             LimitBytesPerSecond = UnlessDefault(policies.Limits.BytesPerSecond),

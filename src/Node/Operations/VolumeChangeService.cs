@@ -75,15 +75,16 @@ internal sealed class VolumeChangeService(ClusterAccess cluster, RecentEvents ev
                 Goal = GoalRules.After(cluster.Metadata.State, now, settings.Replicas, settings.WriteQuorum),
             },
             cancellationToken);
-        if (settings is not { Acknowledges: null, OnQuorumLoss: null, Failover: null, Degrade: null })
+        bool? verifies = settings.HasChecksums == record.VerifiesEveryRead ? null : settings.HasChecksums;
+        if (verifies is not null ||
+            settings is not { Acknowledges: null, OnQuorumLoss: null, Failover: null, Degrade: null })
         {
             await cluster.UpdateVolumeAsync(
                 record,
                 now => new ChangeVolume(volume, now.Version)
                 {
                     Acknowledges = settings.Acknowledges, OnQuorumLoss = settings.OnQuorumLoss,
-                    Failover = settings.Failover,
-                    Degrade = settings.Degrade,
+                    Failover = settings.Failover, Degrade = settings.Degrade, VerifiesEveryRead = verifies,
                 },
                 cancellationToken);
         }

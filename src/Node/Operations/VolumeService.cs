@@ -128,9 +128,13 @@ internal sealed class VolumeService(
                 $"node {observed.State.Node(silent)?.Name} does not answer; nothing was changed");
         }
 
-        VolumePolicies policies = request.ApplyTo(
-            new VolumePolicies { Goal = nodes.Count < goal.Replicas ? goal : null },
-            time.GetUtcNow().ToUnixTimeMilliseconds());
+        long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        var usual = new VolumePolicies
+        {
+            Goal = nodes.Count < goal.Replicas ? goal : null,
+            Scrub = observed.State.HasChecksumLevel ? ScrubSchedule.Usual(nowMs) : null,
+        };
+        VolumePolicies policies = request.ApplyTo(usual, nowMs);
         policies = request.Labels is { } labels ? new LabelChange { Labels = labels }.ApplyTo(policies)
             : policies;
         int quorum = nodes.Count < goal.Replicas ? Math.Min(goal.WriteQuorum, nodes.Count) : goal.WriteQuorum;

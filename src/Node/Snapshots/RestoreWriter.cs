@@ -71,6 +71,7 @@ internal sealed class RestoreWriter(ClusterAccess cluster, TimeProvider time, Ca
                 await restore.RunAsync(answers.Aggregate(DataRanges.Union), ending, areDamaged: true);
             }
 
+            served.ForgetScrub();
             await cluster.RecordSpanAsync(served, volume, ending);
         }
         catch (CommandException lost) when (lost.Code == ExitCode.BadImage)

@@ -23,6 +23,7 @@ internal enum ActionKind
     CheckImages,
     VerifySnapshots,
     RecordScrub,
+    RecordChecksums,
     CopySnapshots,
     Restore,
 }

@@ -31,6 +31,7 @@ internal sealed class Chores(ControlOptions options)
     private const long MisdatedMs = 30_000;
 
     private readonly JobBackoff _backoff = new(options.PatienceMs);
+    private readonly ScrubDuties _scrubs = new();
     private UpkeepFacts _facts = null!;
     private Dictionary<(uint Node, string Disk), long> _badSinceMs = [];
     private Dictionary<(string Volume, uint Node), long> _remoteSinceMs = [];
@@ -48,6 +49,7 @@ internal sealed class Chores(ControlOptions options)
         _facts = facts;
         _badSinceMs = Since(facts.BadDisks, _badSinceMs);
         _backoff.Follow(facts.Jobs, facts.NowMs);
+        _scrubs.Follow(facts.State, facts.NowMs, facts.UnixMs);
         _remoteSinceMs = Since(
             facts.State.Volumes.Where(ReplicaUpkeep.WantsLocal).Select(one => (one.Id, one.Attachment!.Node)),
             _remoteSinceMs);
@@ -186,8 +188,8 @@ internal sealed class Chores(ControlOptions options)
         volume.IsChanging || volume is { Standing: VolumeStanding.Deleting } or { Restore.Problem: null } ||
         (volume.Attachment?.IsTemporary ?? !_wholeUntilMs.ContainsKey((volume.Id, volume.Version))) ||
         volume.Replicas.Any(replica => !volume.IsWanted(replica.Id) || IsLost(replica)) ||
-        ReplicaUpkeep.DiffersFromPolicies(_facts.State, volume, IsSettled(volume)) || IsScrubDue(volume) ||
-        HasMisdatedFailover(volume);
+        ReplicaUpkeep.DiffersFromPolicies(_facts.State, volume, IsSettled(volume)) ||
+        _scrubs.MayBeDue(volume) || HasMisdatedFailover(volume);
 
     // The metadata would refuse the next failover until that date.
     private bool HasMisdatedFailover(VolumeRecord volume) =>
@@ -206,9 +208,6 @@ internal sealed class Chores(ControlOptions options)
     private bool IsSettled(VolumeRecord volume) =>
         _remoteSinceMs.TryGetValue((volume.Id, volume.Attachment?.Node ?? 0), out long sinceMs) &&
         _facts.NowMs - sinceMs >= Math.Max(options.RebuildMs, options.PatienceMs);
-
-    private bool IsScrubDue(VolumeRecord volume) => volume.WholeGroup.Replicas.Count > 1 &&
-        volume.Policies.Scrub?.DueMs(volume.Id, _facts.UnixMs) <= _facts.UnixMs;
 
     private static Decision? FinishDeletion(Goal goal) => goal.Volume.Replicas.All(
         replica => goal.Observed.ReportOf(replica.Node) is not null || goal.State.Node(replica.Node) is null)
@@ -261,11 +260,7 @@ internal sealed class Chores(ControlOptions options)
                 Begin(goal, job);
         }
 
-        if (isFree && volume.IsComplete && IsScrubDue(volume) &&
-            observed.ReplicasOf(volume).All(replica => replica.IsWell()))
-        {
-            yield return Scrub(goal);
-        }
+        yield return isFree && volume.IsComplete ? Scrub(goal) : null;
     }
 
     private Decision Change(Goal goal, UpkeepStep next)
@@ -287,9 +282,20 @@ internal sealed class Chores(ControlOptions options)
             };
     }
 
-    private Decision Scrub(Goal goal)
+    private Decision? Scrub(Goal goal)
     {
-        VolumeRecord volume = goal.Volume;
+        (VolumeRecord volume, ObservedCluster observed) = (goal.Volume, goal.Observed);
+        if (_scrubs.IsConverted(volume, observed))
+        {
+            var record = new ChangeVolume(volume.Name, volume.Version) { IsConverted = true };
+            return goal.Execute(ActionKind.RecordChecksums, "recording that it has checksums", record);
+        }
+
+        if (!_scrubs.IsDue(volume, observed) || !observed.ReplicasOf(volume).All(one => one.IsWell()))
+        {
+            return null;
+        }
+
         var job = JobRecord.Of(
             JobKind.ScheduledScrub, volume, "automatic scrub", new(JobStepKind.Scrub, volume.Id));
         if (!volume.Replicas.All(goal.Round.Budget.IsIdle))
@@ -298,7 +304,12 @@ internal sealed class Chores(ControlOptions options)
         }
 
         Decision decision = Begin(goal, job);
-        goal.TakeSlots(decision is Act ? volume.Replicas : [], sender: null);
+        if (decision is Act)
+        {
+            goal.TakeSlots(volume.Replicas, sender: null);
+            _scrubs.OnBegun(volume);
+        }
+
         return decision;
     }
 

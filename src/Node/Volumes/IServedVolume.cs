@@ -18,8 +18,10 @@ internal interface IServedVolume
 
     string? Loss { get; }
 
+    /// <summary>What the daemon itself has written, or begun to.</summary>
     long FilledBytes { get; }
 
+    /// <summary>Keeps a rollback and the rounds of a standby from writing at the same time.</summary>
     SerialQueue OwnWrites { get; }
 
     Task<AttachmentReport> ReportAsync();
@@ -33,6 +35,9 @@ internal interface IServedVolume
     Task ConfirmAsync(StreamPoint cut, CancellationToken ended);
 
     Task AwaitReplicasAsync();
+
+    /// <summary>Drops the result of the last scrub, because a restore has replaced the data.</summary>
+    void ForgetScrub();
 
     Task<BlockStatus> SubmitAsync(
         BlockOperation operation, ByteRange range, Memory<byte> bytes, TimeSpan limit,

@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Metadata.Nvme;
 using Ublk.Frontend.Targets;
@@ -17,6 +18,8 @@ namespace Ublk.Node.Volumes;
 /// </summary>
 internal sealed class LocalWriter(VolumeServices host, AttachmentState attachment)
 {
+    private const long QuietNs = 60_000_000_000;
+
     // A detach may come while a turn begins or ends.
     private readonly SerialQueue _writers = new();
 
@@ -26,6 +29,7 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
     private (ClusterVolumeTarget Writer, Epoch Epoch)? _opened;
     private IoLimits _limits;
     private ReplicaRecord? _local;
+    private long _quietUntilNs;
     private bool _hadReplica;
     private volatile bool _isReleased;
 
@@ -79,12 +83,13 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
                 host.Run.IsWriteThrough(attachment.Name) || volume.NvmeExport() is { IsWriteThrough: true };
             _seat = host.Loops.AssignLoop(VolumePlaces.IdOf(volume));
             _pool = await Loop.InvokeAsync(() => PayloadPool.ForWrites(host.WindowBytes, Loop));
-            BlockLimits limits = VolumeTarget.LimitsOf(volume.BlockBytes, volume.HasChecksums, MaxRequests);
+            BlockLimits limits =
+                VolumeTarget.LimitsOf(volume.BlockBytes, volume.WasCreatedWithChecksums, MaxRequests);
             Switch = new SwitchedTarget(
                 limits with { IsReadOnly = attachment.IsReadOnly, HasVolatileCache = !isWriteThrough },
                 volume.Configuration.SizeBytes);
             Limiter = new LimitedTarget(Switch, Loop);
-            await LimitAsync(volume.Policies.Limits);
+            await FollowSettingsAsync(volume);
         }
     });
 
@@ -92,8 +97,10 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
     public Task<TimeSpan> LeaseLeftAsync() =>
         _volume is { } writer ? Loop.InvokeAsync(() => writer.LeaseLeft) : Task.FromResult(TimeSpan.Zero);
 
-    public async Task LimitAsync(IoLimits limits)
+    public async Task FollowSettingsAsync(VolumeRecord volume)
     {
+        _volume?.VerifiesEveryRead = volume.VerifiesEveryRead;
+        IoLimits limits = volume.Policies.Limits;
         if (limits != _limits && Limiter is { } limiter && !_isReleased)
         {
             _limits = limits;
@@ -122,8 +129,12 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
             Replicas = volume.Replicas;
             Acknowledges = options.AcknowledgesDurable ? Acknowledgement.Durable : Acknowledgement.Applied;
             OnQuorumLoss = volume.OnQuorumLoss;
-            _volume = await Loop.InvokeAsync(
-                () => ClusterVolumeTarget.Create(options, Loop, _pool!, host.Time));
+            _volume = await Loop.InvokeAsync(() =>
+            {
+                var writer = ClusterVolumeTarget.Create(options, Loop, _pool!, host.Time);
+                (writer.VerifiesEveryRead, writer.OnRepaired) = (volume.VerifiesEveryRead, TellOfRepair);
+                return writer;
+            });
         });
     }
 
@@ -219,6 +230,14 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         return true;
     }
 
+    public string Describe(ScrubDifference difference)
+    {
+        IEnumerable<uint> wrong = Replicas.Where(one => difference.Replicas.Has(one.Place))
+            .Select(one => one.Id);
+        return $"{difference.LengthBytes} bytes at {difference.OffsetBytes} of volume {attachment.Name} " +
+            $"differed on replicas {string.Join(", ", wrong)}: {difference.DescribeOutcome()}";
+    }
+
     public async Task<string> ProblemAsync()
     {
         IReadOnlyList<VolumePlaceStatus> places = await Loop.InvokeAsync(_volume!.Status);
@@ -259,6 +278,16 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         _seat?.Dispose();
     }
 
+    // On the loop. A disk may have corrupted many blocks at once.
+    private void TellOfRepair(ScrubDifference difference)
+    {
+        if (Loop.NowNs >= _quietUntilNs && !DrillVolume.Is(host.Metadata.State.Volume(attachment.Name)))
+        {
+            _quietUntilNs = Loop.NowNs + QuietNs;
+            attachment.Tell(EventKinds.BlockRepaired, Describe(difference));
+        }
+    }
+
     private void KeepServer(ClusterVolumeTarget writer, Epoch epoch)
     {
         _opened = (writer, epoch);
@@ -287,7 +316,7 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
         Places = places,
         SizeBytes = volume.Configuration.SizeBytes,
         BlockBytes = volume.BlockBytes,
-        HasChecksums = volume.HasChecksums,
+        AnnouncesPages = volume.WasCreatedWithChecksums,
         NextEpoch = attachment.NextEpochAsync,
         Log = attachment,
         DegradeTimes = attachment.Reason is null ? new DegradeTimes() : DegradeTimes.AfterFailover,

@@ -33,7 +33,8 @@ internal static class MeterReadings
                 new("slow", volume.DeparturesFor(LeaveReason.TooSlow)),
                 new("disconnected", volume.DeparturesFor(LeaveReason.Disconnected)),
                 new("failed", volume.DeparturesFor(LeaveReason.Failed)),
-            ]);
+            ],
+            volume.Meter.ZeroCopyReads);
     }
 
     public static ReplicaCounters Of(string volume, uint replica, DiskMeter meter) => new(

@@ -39,6 +39,7 @@ internal sealed class NodeLoop
             LiveDirectory = options.LiveDirectory,
             Direct = options.Direct,
             Intents = options.Intents,
+            MayUpgrade = options.MayUpgrade,
             Contention = options.Contention,
             FindPeer = (volume, replica) => options.FindPeer?.Invoke(volume, replica, this),
         });

@@ -38,6 +38,9 @@ internal sealed record NodeLoopOptions
     /// <summary>Whether image I/O bypasses the page cache.</summary>
     public DirectMode Direct { get; init; }
 
+    /// <inheritdoc cref="ReplicaServerOptions.MayUpgrade"/>
+    public Func<bool> MayUpgrade { get; init; } = () => true;
+
     /// <summary>Bounds of the intents of each replica.</summary>
     public IntentPolicyOptions Intents { get; init; } = new();
 

@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
+using Ublk.Wire;
 
 namespace Ublk.Node.Volumes;
 
@@ -31,6 +32,7 @@ internal sealed partial class NodeReplicas
             Problem = isOpen ? null : other ?? served.Problem ?? "it is being opened",
             Fault = other is null ? served.Fault : ReplicaFault.WrongReplica,
             Damage = served.Damage,
+            HasAllChecksums = served.HasAllChecksums,
             MissingRegions = served.MissingRegions,
             IsVoided = served.IsVoided,
             Configuration = served.Configuration,
@@ -44,12 +46,10 @@ internal sealed partial class NodeReplicas
         await seat.Home.Loop.InvokeAsync(() => replica is { IsOpen: true, MissingRegions: 0 });
 
     /// <summary>What reads have found in the replicas since they were opened.</summary>
-    public async Task<Dictionary<ReplicaName, string>> DamageAsync() =>
-        (await Task.WhenAll(ServedOf(only: null).GroupBy(pair => pair.Value.Seat.Home).Select(
-            group => group.Key.Loop.InvokeAsync(() => group
-                .Where(pair => pair.Value.Replica.Damage is not null)
-                .Select(pair => (pair.Key, pair.Value.Replica.Damage!)).ToArray()))))
-        .SelectMany(each => each).ToDictionary(pair => pair.Key, pair => pair.Item2);
+    public Task<Dictionary<ReplicaName, string>> DamageAsync() => AskEachAsync(replica => replica.Damage);
+
+    public async Task<ReplicaName[]> UnfilledAsync() =>
+        [.. (await AskEachAsync(replica => replica.HasAllChecksums == false ? replica : null)).Keys];
 
     /// <summary>The counters of the replicas that are served.</summary>
     public IReadOnlyList<ReplicaCounters> CountersIn(ClusterState state) =>
@@ -58,6 +58,29 @@ internal sealed partial class NodeReplicas
             replica => Find(new ReplicaName(volume.Id, replica.Id)) is { } served
                 ? MeterReadings.Of(volume.Name, replica.Id, served.Meter) : null)).OfType<ReplicaCounters>(),
     ];
+
+    private async Task<Dictionary<ReplicaName, T>> AskEachAsync<T>(Func<ServedReplica, T?> ask)
+        where T : class =>
+        (await Task.WhenAll(ServedOf(only: null).GroupBy(pair => pair.Value.Seat.Home).Select(
+            group => group.Key.Loop.InvokeAsync(() => group
+                .Select(pair => (pair.Key, Answer: ask(pair.Value.Replica)))
+                .Where(one => one.Answer is not null).ToArray()))))
+        .SelectMany(each => each).ToDictionary(one => one.Key, one => one.Answer!);
+
+    // A drill damages its own volume on purpose. Damage that was known before is found again at each opening.
+    private void NoteCorruptions(ClusterState before)
+    {
+        foreach ((ReplicaName name, Served served) in ServedOf(only: null))
+        {
+            if (served.Replica.Meter.TakeCorruption() &&
+                !DrillVolume.Is(_metadata.State.VolumeWithId(name.Volume)) &&
+                before.VolumeWithId(name.Volume)?.DamageOf(name.Replica) is null)
+            {
+                Background.Start("record of a disk's corruption", Task.Run(
+                    () => DiskCorruptions.Add(served.Disk.Folder, _time.GetUtcNow())));
+            }
+        }
+    }
 
     public async Task<StorageReport> ReportAsync(ClusterState state, ReportScope? only = null)
     {
@@ -148,7 +171,7 @@ internal sealed partial class NodeReplicas
             Name = disk.Name,
             Path = Path.GetDirectoryName(disk.Folder),
             State = health.State,
-            Problem = health.Problem ?? deletion,
+            Problem = health.Problem ?? deletion ?? DiskCorruptions.ProblemOf(survey, _time.GetUtcNow()),
             FileFault = fault,
             FreeBytes = survey.FreeBytes,
             TotalBytes = survey.TotalBytes,

@@ -142,7 +142,7 @@ internal sealed partial class NodeReplicas
         ImageOn(disk, name) is var image &&
         (File.Exists(image) || File.Exists(ReplicaFormat.MetadataPath(image)));
 
-    private static void Format(
+    private void Format(
         string image, PeerReplicaRequest request, ReplicaIdentity identity, SavedImage? original)
     {
         // Files left by an earlier attempt are not a complete replica.
@@ -155,6 +155,7 @@ internal sealed partial class NodeReplicas
             SizeBytes = request.SizeBytes,
             LogicalBlockBytes = request.BlockBytes,
             Options = request.HasChecksums ? StoreOptions.Checksums : StoreOptions.None,
+            IsForPreviousRelease = request.MayUpgrade != true && !_metadata.State.HasChecksumLevel,
         });
     }
 
@@ -342,8 +343,12 @@ internal sealed partial class NodeReplicas
     private async Task CheckDisksAsync(CancellationToken ending)
     {
         using var timer = new PeriodicTimer(s_checkPause, _time);
+        ClusterState before = _metadata.State;
         while (await timer.WaitForNextTickAsync(ending))
         {
+            ClusterState now = _metadata.State;
+            NoteCorruptions(before);
+            before = now;
             HashSet<NodeDisk> doubted;
             lock (_lock)
             {

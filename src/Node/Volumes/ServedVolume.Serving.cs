@@ -291,7 +291,7 @@ internal sealed partial class ServedVolume
 
             if (state.Volume(Name) is { } volume)
             {
-                await _local.LimitAsync(volume.Policies.Limits);
+                await _local.FollowSettingsAsync(volume);
                 if (Scrubber.State is not { IsRunning: true })
                 {
                     await _handover.RestartIfDueAsync(volume);

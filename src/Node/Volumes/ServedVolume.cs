@@ -101,15 +101,15 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
     /// <inheritdoc cref="VolumeTarget.AwaitReplicasAsync"/>
     public Task AwaitReplicasAsync() => _local.Target?.AwaitReplicasAsync() ?? Task.CompletedTask;
 
-    /// <summary>What the daemon itself has written, or begun to.</summary>
     public long FilledBytes => Volatile.Read(ref _filledBytes);
 
-    /// <summary>Keeps a rollback and the rounds of a standby from writing at the same time.</summary>
     public SerialQueue OwnWrites { get; } = new();
 
     /// <summary>Its counters; null before its writer exists.</summary>
     public VolumeCounters? Counters =>
         _local.Target is { } volume ? MeterReadings.Of(Name, volume, _local.Limiter!) : null;
+
+    public void ForgetScrub() => Scrubber.Forget();
 
     /// <summary>Whether a request asks for the same frontends as this attachment has.</summary>
     public bool IsAs(PeerAttachRequest peerRequest) => _frontends.AreAs(peerRequest);

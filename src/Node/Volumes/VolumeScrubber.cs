@@ -41,6 +41,8 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
 
     public void Stop() => _isStopped = true;
 
+    public void Forget() => State = State is { IsRunning: true } ? State : null;
+
     private async Task ScrubAsync(ClusterVolumeTarget volume, ScrubState begun)
     {
         ScrubState ended = begun with { IsRunning = false };
@@ -52,7 +54,7 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
             ScrubReport report = await volume.ScrubAsync(options, difference =>
             {
                 first ??= difference.OffsetBytes;
-                attachment.Tell(EventKinds.ScrubDifference, Describe(difference));
+                attachment.Tell(EventKinds.ScrubDifference, local.Describe(difference));
             });
             ended = ended with
             {
@@ -119,14 +121,6 @@ internal sealed class VolumeScrubber(VolumeServices host, AttachmentState attach
             await host.Metadata.ReportDamageAsync(
                 host.Log, now, [], outdated.Where(one => one.Snapshot is null));
         }
-    }
-
-    private string Describe(ScrubDifference difference)
-    {
-        IEnumerable<uint> wrong = local.Replicas.Where(one => difference.Replicas.Has(one.Place))
-            .Select(one => one.Id);
-        return $"{difference.LengthBytes} bytes at {difference.OffsetBytes} of volume {Name} differed on " +
-            $"replicas {string.Join(", ", wrong)}: {difference.DescribeOutcome()}";
     }
 
     private string Describe(ScrubReport report)

@@ -3,6 +3,8 @@ namespace Ublk.Replication.Meters;
 /// <summary>A replica's I/O to its image and checksums. The loop counts; any thread reads.</summary>
 public sealed class DiskMeter
 {
+    private bool _hasNewCorruption;
+
     /// <summary>How long each read and write took.</summary>
     public DurationHistogram Transfers { get; } = new();
 
@@ -23,6 +25,18 @@ public sealed class DiskMeter
 
     /// <summary>The bytes written.</summary>
     public long WrittenBytes { get; internal set; }
+
+    /// <summary>The blocks that have failed their checksums.</summary>
+    public long CorruptBlocks { get; private set; }
+
+    /// <summary>Whether such a block was found since the last call.</summary>
+    public bool TakeCorruption() => Interlocked.Exchange(ref _hasNewCorruption, false);
+
+    internal void OnCorrupt()
+    {
+        CorruptBlocks++;
+        Volatile.Write(ref _hasNewCorruption, true);
+    }
 
     internal void OnEnded(int result)
     {

@@ -33,6 +33,9 @@ public sealed class RequestMeter : IBlockCompletion
     /// <summary>The requests that are not answered yet. Any thread.</summary>
     public int InFlightCount => _requests.RentedCount;
 
+    /// <summary>The reads that went straight into pages that this process cannot see. Any thread.</summary>
+    public long ZeroCopyReads { get; private set; }
+
     /// <summary>The answered requests of a kind. Any thread.</summary>
     public RequestTally this[BlockOperation kind] => _tallies[(int)kind];
 
@@ -48,6 +51,7 @@ public sealed class RequestMeter : IBlockCompletion
             tally.Latency.Add(_loop.NowNs - entry.BeganAt);
             tally.Bytes += status == BlockStatus.Ok ? entry.LengthBytes : 0;
             tally.Failed += status == BlockStatus.Ok ? 0 : 1;
+            ZeroCopyReads += entry.IsZeroCopy && status == BlockStatus.Ok ? 1 : 0;
         }
 
         entry.Completion.OnBlockCompleted(entry.Token, status);
@@ -56,11 +60,14 @@ public sealed class RequestMeter : IBlockCompletion
     /// <summary>Notes a request, and returns the token under which it must complete to this meter.</summary>
     internal ulong Begin(in BlockRequest request, IBlockCompletion completion)
     {
-        _requests.Rent(out int slot) =
-            new Entry(completion, request.Token, request.Operation, request.LengthBytes, _loop.RoundNs);
+        bool isZeroCopy =
+            request is { Operation: BlockOperation.Read, Buffer: { IsMemory: false, IsScattered: false } };
+        _requests.Rent(out int slot) = new Entry(
+            completion, request.Token, request.Operation, isZeroCopy, request.LengthBytes, _loop.RoundNs);
         return (ulong)slot;
     }
 
     private readonly record struct Entry(
-        IBlockCompletion Completion, ulong Token, BlockOperation Kind, long LengthBytes, long BeganAt);
+        IBlockCompletion Completion, ulong Token, BlockOperation Kind, bool IsZeroCopy, long LengthBytes,
+        long BeganAt);
 }

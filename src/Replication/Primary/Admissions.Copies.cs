@@ -19,12 +19,16 @@ internal sealed partial class Admissions
     private bool IsCopying =>
         Array.Exists(_joins, join => join is { Stage: JoinStage.Copying, Backlog.IsEmpty: false });
 
-    /// <summary>Notes the start of a host request, and measures its latency during a resync.</summary>
+    public CopyPace Pace => _pace;
+
+    /// <summary>
+    /// Notes the start of a host request, and measures its latency during a resync or scrub.
+    /// </summary>
     /// <returns>The callback to use for the request.</returns>
-    public IBlockCompletion Watch(IBlockCompletion completion)
+    public IBlockCompletion Watch(IBlockCompletion completion, bool isScrubbing)
     {
         _pace.OnRequest(Now);
-        return IsCopying ? _watch.Begin(completion) : completion;
+        return IsCopying || isScrubbing ? _watch.Begin(completion) : completion;
     }
 
     private bool IsBackground() =>
@@ -68,6 +72,11 @@ internal sealed partial class Admissions
     /// <summary>Handles the reply of a source, or of a replica that was offered holes.</summary>
     public void OnHoles(int place, RequestId id, RegionRuns holes)
     {
+        foreach (VersionRun run in holes.Runs)
+        {
+            Undecided?.Remove(run.FirstRegion, run.Count);
+        }
+
         for (int target = 0; target < _joins.Length; target++)
         {
             if (_joins[target] is { Survey: { } survey } join && survey.TryTake(place, id, holes))
@@ -133,7 +142,8 @@ internal sealed partial class Admissions
             {
                 // Pieces of a failed copy would make the target refuse part of the next one, whose other
                 // pieces would do the same to the one after it, for ever (second-loss seed 6391458).
-                int source = Copies.HasPieceInFlight(_turn, region) ? -1 : SourceFor(_turn, region);
+                bool mustWait = Copies.HasPieceInFlight(_turn, region) || WaitsForDecision(_turn, region);
+                int source = mustWait ? -1 : SourceFor(_turn, region);
                 if (source >= 0)
                 {
                     return CopyOf(region, source, _turn, join);
@@ -146,11 +156,26 @@ internal sealed partial class Admissions
         return null;
     }
 
+    // A piece for the leader may outlast its copy.
+    private bool WaitsForDecision(int target, int region) => Undecided is { } undecided &&
+        (Copies.HasPieceInFlight(undecided.Leader, region) ||
+            (undecided.Contains(region) && (!undecided.Witnesses.Has(target) || Copies.IsCopying(region))));
+
     private RegionCopy CopyOf(int region, int source, int target, Join join)
     {
         (long OffsetBytes, int LengthBytes) range = StoreFormat.RangeOfRegion(region, _membership.SizeBytes);
         bool isNew = join.Backlog!.New.Contains(region);
         join.Rewrites ??= new RewriteStreak(_options.RewriteStreak);
+        if (Undecided?.Contains(region) == true)
+        {
+            return new RegionCopy(
+                Copies, region, range, source, ReplicaMask.Of(target), failed: default, [],
+                mendsSource: false)
+            {
+                Witnesses = ReplicaMask.Of(target),
+            };
+        }
+
         return new RegionCopy(
             Copies, region, range, source, ReplicaMask.Of(target),
             join.HasFailed ? ReplicaMask.Of(target) : default, [], mendsSource: false)
@@ -181,6 +206,7 @@ internal sealed partial class Admissions
 
     private void OnCopied(RegionCopy copy)
     {
+        Undecided?.Remove(copy.Region, 1);
         int place = copy.Targets.FirstOutside(default, -1);
         if (place >= 0 && _joins[place] is { Stage: JoinStage.Copying } join)
         {

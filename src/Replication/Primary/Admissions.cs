@@ -41,6 +41,8 @@ internal sealed partial class Admissions : IReplicaAnswers
             Next = NextCopy,
             Position = () => new Sequence(_volume!.Window.Next - 1),
             Others = () => _volume!.Replicas.Useful,
+            Equivalents = copy => _volume!.Replicas.WholeIn(copy.OffsetBytes, copy.LengthBytes)
+                .Outside(copy.Targets) | (Undecided?.Contains(copy.Region) == true ? copy.Targets : default),
             IsBackground = IsBackground,
             IsAtRest = copy => OpenOperations.AreNoneOn(copy, _volume!),
             OnDone = OnCopied,
@@ -54,6 +56,9 @@ internal sealed partial class Admissions : IReplicaAnswers
     private int Regions => MetadataState.RegionsOf(_membership.SizeBytes);
 
     public RegionCopies Copies { get; }
+
+    /// <summary>Null unless the epoch has begun after an outage.</summary>
+    public UndecidedRegions? Undecided { get; set; }
 
     /// <summary>Whether the start of a joining replica is awaited.</summary>
     public bool IsJoining(int place) => _joins[place] is { Stage: JoinStage.Starting };
@@ -267,6 +272,7 @@ internal sealed partial class Admissions : IReplicaAnswers
     public void OnLost(int place)
     {
         _joins[place] = null;
+        Undecided?.Leave(place);
         Array.ForEach(_joins, join => join?.Survey?.OnLost(place));
         Copies.Drop(place);
         for (int target = 0; target < _joins.Length; target++)
@@ -375,6 +381,7 @@ internal sealed partial class Admissions : IReplicaAnswers
         if (_joins[place] == join && join.IsWhole)
         {
             _joins[place] = null;
+            Undecided?.Leave(place);
             ref readonly ReplicaView view = ref _volume!.Replicas[place];
             _volume.OnReplicaCurrent(place, view.Applied, view.Durable, Now);
         }

@@ -69,6 +69,9 @@ public interface IPrimaryEffects : IReplicaSender
     /// <summary>Whether the local replica has the current bytes of a range.</summary>
     bool CanReadLocally(long offsetBytes, long lengthBytes);
 
+    /// <inheritdoc cref="IVolumeEffects.CanReadDirectly"/>
+    bool CanReadDirectly(long offsetBytes, in IoBuffer buffer);
+
     /// <summary>
     /// Read from the local image; ends with <see cref="VolumePrimary.OnLocalReadEnded"/>, with an error if
     /// the local replica no longer has the current data by then.
@@ -101,6 +104,9 @@ public interface IPrimaryEffects : IReplicaSender
     /// <summary>A scrub has found that replicas differ, and has repaired them if it could.</summary>
     /// <param name="difference">The range and the outcome.</param>
     void Differs(in ScrubDifference difference);
+
+    /// <summary>Corrupt blocks that a replica has reported were repaired.</summary>
+    void Repaired(in ScrubDifference difference);
 
     /// <summary>A scrub has finished or was aborted.</summary>
     void ScrubEnded(ScrubReport report);

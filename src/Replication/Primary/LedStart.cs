@@ -126,6 +126,26 @@ internal sealed class LedStart
         return best;
     }
 
+    /// <summary>What a follower may still decide after an outage; null if there is nothing.</summary>
+    public UndecidedRegions? Undecided(VolumeConfiguration configuration)
+    {
+        var regions = new GrainMap(Lacks.Grains);
+        ReplicaMask witnesses = Outage;
+        for (int region = _plan.Uncertain.NextIn(0); region < regions.Grains && !witnesses.IsEmpty;
+            region = _plan.Uncertain.NextIn(region + 1))
+        {
+            if (!Lacks.Contains(region))
+            {
+                regions.Add(region, 1);
+                witnesses &= _plan.WitnessesOf(region, Leader);
+            }
+        }
+
+        // A leader that is a quorum by itself is read and written at once.
+        return regions.Count == 0 || configuration.HasWriteQuorum(ReplicaMask.Of(Leader))
+            ? null : new UndecidedRegions(Leader, witnesses, regions);
+    }
+
     /// <summary>The replicas that get a region of <see cref="Lacks"/> before the epoch starts.</summary>
     public ReplicaMask TargetsOf(int region) => _reconciled.GetValueOrDefault(region).With(Leader);
 

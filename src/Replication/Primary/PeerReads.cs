@@ -8,7 +8,7 @@ namespace Ublk.Replication.Primary;
 
 /// <summary>
 /// Reads that a replica serves by message: a peer if the local image is stale or absent, or the local replica
-/// if it verifies reads against its checksums.
+/// if a direct read cannot be verified.
 /// </summary>
 internal sealed class PeerReads
 {

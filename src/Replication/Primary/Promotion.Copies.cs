@@ -26,7 +26,10 @@ internal sealed partial class Promotion
         ReplicaMask targets = Led?.TargetsOf(region) ?? _targets;
         return new RegionCopy(
             Copies, region, _plan.RangeOf(region), source, targets, _plan.Failed,
-            _plan.OverlaysOf(region, source), mendsSource: targets.Has(source));
+            _plan.OverlaysOf(region, source), mendsSource: targets.Has(source))
+        {
+            Witnesses = _plan.WitnessesOf(region, source) & targets,
+        };
     }
 
     private void OnCopyFailed(RegionCopy copy, int place, AnswerStatus status)

@@ -35,11 +35,11 @@ internal sealed partial class Promotion
         }
     }
 
-    // The voided replicas that may lead (rule 27). With checksums little is hot, and all of it must be read.
+    // The voided replicas that may lead (rule 27).
     private ReplicaMask LeadersAfterOutage()
     {
-        if (_plan!.Uncertain.Count <= _options.RegionsAfterOutage || _options.Serving.ChecksLocalReads ||
-            !_plan.Failed.IsEmpty || !ClaimRules.SoundOf(_claims).IsEmpty)
+        if (_plan!.Uncertain.Count <= _options.RegionsAfterOutage || !_plan.Failed.IsEmpty ||
+            !ClaimRules.SoundOf(_claims).IsEmpty)
         {
             return default;
         }

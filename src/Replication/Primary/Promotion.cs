@@ -39,6 +39,7 @@ internal sealed partial class Promotion : IReplicaAnswers
             Next = underWay => underWay < options.RegionsAtOnce ? NextCopy() : null,
             Position = () => Sequence.None, // Nothing is written before the epoch has started.
             Others = () => _complete | _lagging,
+            Equivalents = copy => _plan!.WitnessesOf(copy.Region, copy.Source),
             OnDone = _ => EndWhenCopied(),
             OnFailed = OnCopyFailed,
         };

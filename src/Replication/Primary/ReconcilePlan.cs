@@ -132,6 +132,37 @@ internal sealed class ReconcilePlan
         return sure < 0 ? best : sure;
     }
 
+    /// <summary>
+    /// The other replicas that could be a region's source just as well: they claim as much, are as sound, and
+    /// no operation there was applied out of order (rule 36).
+    /// </summary>
+    public ReplicaMask WitnessesOf(int region, int source)
+    {
+        (long offset, int length) = RangeOf(region);
+        ReplicaClaim best = _claims[source]!;
+        ReplicaMask witnesses = default;
+        for (int place = 0; place < _claims.Length; place++)
+        {
+            if (_claims[place] is not { } claim)
+            {
+                continue;
+            }
+
+            if (claim.OutOfOrder.Any(
+                entry =>
+                    entry.OffsetBytes < offset + length && offset < entry.OffsetBytes + entry.LengthBytes))
+            {
+                return default;
+            }
+
+            bool isAsSound =
+                !claim.HasFailed && (best.IsCopy || !claim.IsCopy) && (best.IsVoid || !claim.IsVoid);
+            witnesses = witnesses.Set(place, isAsSound && claim.ClaimOf(region) == best.ClaimOf(region));
+        }
+
+        return witnesses.Without(source);
+    }
+
     /// <summary>Uncertain regions in which a replica may lack some of the authoritative data.</summary>
     public GrainMap LacksOf(int place)
     {

@@ -52,6 +52,9 @@ internal sealed class RegionCopies
     /// <summary>Replicas besides the targets that may have a block that the source cannot read.</summary>
     public required Func<ReplicaMask> Others { get; init; }
 
+    /// <summary>The replicas that could be the source of a copy just as well.</summary>
+    public Func<RegionCopy, ReplicaMask> Equivalents { get; init; } = _ => default;
+
     /// <summary>Whether source and targets have applied every operation on a region.</summary>
     public Predicate<RegionCopy> IsAtRest { get; init; } = _ => false;
 
@@ -69,6 +72,9 @@ internal sealed class RegionCopies
 
     /// <inheritdoc cref="PushLine.IsInFlight"/>
     public bool HasPieceInFlight(int place, int region) => _pushes.IsInFlight(place, region);
+
+    /// <summary>Whether a region is being copied.</summary>
+    public bool IsCopying(int region) => _current.Exists(copy => copy.Region == region);
 
     /// <summary>Starts as many copies as are allowed now.</summary>
     public void Begin()
@@ -142,7 +148,7 @@ internal sealed class RegionCopies
     }
 
     /// <summary>Handles received digests.</summary>
-    public void OnDigests(int place, in Digests digests, in IoBuffer payload)
+    public void OnDigests(int place, in Digests digests, in IoBuffer payload, BlockSet unverified)
     {
         if (TryTake(digests.Id, place, QuestionKind.Digests, out RegionQuery question))
         {
@@ -150,17 +156,12 @@ internal sealed class RegionCopies
                 digests.Status == AnswerStatus.IoError && !question.Copy.MustBeRead(place);
             if (digests.Status == AnswerStatus.Ok || isUnreadable)
             {
-                question.Copy.OnDigests(place, digests.Issued.Value, payload.Span);
+                question.Copy.OnDigests(place, digests.Issued.Value, payload.Span, unverified);
             }
             else
             {
                 Fail(question.Copy, place, digests.Status);
             }
-        }
-
-        if (digests.PayloadBytes > 0)
-        {
-            _effects.ReleasePayload(payload);
         }
     }
 
@@ -289,6 +290,11 @@ internal sealed class RegionCopies
 
     internal void Finish(RegionCopy copy)
     {
+        foreach (int place in copy.Targets.With(copy.Source))
+        {
+            StreamMessages.Agree(_effects, place, _epoch, copy.Region, copy.UnverifiedAt(place));
+        }
+
         _ = _current.Remove(copy);
         OnDone(copy);
         Begin();

@@ -1,5 +1,5 @@
 using Ublk.Replication.Changes;
-using Ublk.Replication.Replica;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.State;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
@@ -9,9 +9,9 @@ namespace Ublk.Replication.Primary;
 
 /// <content>
 /// Rescues blocks that are corrupt on the source. The source knows the block's checksum, so any replica with
-/// matching data has the correct block, and it is copied from there to all others. If no replica has it, all
-/// get only the checksum. The block is then unreadable, instead of showing older data, until the host writes
-/// it or a replica with the correct data joins and restores it.
+/// matching data has the correct block. So has one that could be the source, because the checksum itself may
+/// have rotted. If no replica has it, all get only the checksum. The block is then unreadable, instead of
+/// showing older data, until the host writes it or a replica with the correct data joins and restores it.
 /// </content>
 internal sealed partial class RegionCopy
 {
@@ -78,12 +78,9 @@ internal sealed partial class RegionCopy
     private bool IsCorrupt(int block, out uint checksum)
     {
         int authority = _authorityOf.GetValueOrDefault(block, Source);
-        return CorruptDigest.Is(DigestOf(authority, block), out checksum) ||
-            authority != Source && CorruptDigest.Is(DigestOf(Source, block), out checksum);
+        return CorruptDigest.Is(_digests.Of(authority, block), out checksum) ||
+            authority != Source && CorruptDigest.Is(_digests.Of(Source, block), out checksum);
     }
-
-    private ReadOnlySpan<byte> DigestOf(int place, int block) =>
-        _digests[place].AsSpan(block * Digest.SizeBytes, Digest.SizeBytes);
 
     // The first round takes all corrupt blocks, so that their loss is reported. Later rounds take those that
     // some replica can still read, or considers readable.
@@ -112,16 +109,14 @@ internal sealed partial class RegionCopy
         bool isFound = _found.TryGetValue(block, out byte[]? found);
         foreach (int place in Targets.With(Source))
         {
-            bool isSettled = !IsUnread(place) && !MustWriteAnew(place) && (isFound
-                ? DigestOf(place, block).SequenceEqual(found)
-                : CorruptDigest.Is(DigestOf(place, block), out uint its) && its == checksum);
+            bool isSettled = !_digests.IsUnread(place) && !MustWriteAnew(place) && (isFound
+                ? _digests.Of(place, block).SequenceEqual(found)
+                : CorruptDigest.Is(_digests.Of(place, block), out uint its) && its == checksum);
             settled = settled.Set(place, isSettled);
         }
 
         return settled;
     }
-
-    private bool IsUnread(int place) => _digests.GetValueOrDefault(place) is not { Length: > 0 };
 
     private void Rescue()
     {
@@ -144,8 +139,8 @@ internal sealed partial class RegionCopy
             if (rescuer >= 0)
             {
                 _tried = _tried.With(rescuer);
-                if (Targets.Has(rescuer) && !IsUnread(rescuer) &&
-                    CorruptDigest.Is(DigestOf(rescuer, lost.Block), out _))
+                if (Targets.Has(rescuer) && !_digests.IsUnread(rescuer) &&
+                    CorruptDigest.Is(_digests.Of(rescuer, lost.Block), out _))
                 {
                     continue; // Known corrupt. A target that sent no digests may still have the block.
                 }
@@ -168,7 +163,7 @@ internal sealed partial class RegionCopy
         CorruptBlock lost = _corrupt[_rescued];
         ReadOnlySpan<byte> bytes = chunk.PayloadBytes > 0 ? payload.Span : new byte[chunk.LengthBytes];
         bool isRight = BlockChecksum.Of(bytes) == lost.Checksum;
-        if (!isRight)
+        if (!isRight && !_owner.Equivalents(this).Has(Rescuer))
         {
             _pushes += _owner.Push(this, chunk, payload, default);
             OnNotRescued(AnswerStatus.Corrupt);

@@ -20,7 +20,7 @@ internal sealed partial class RegionCopy
     private const int MaxRounds = 8;
 
     private readonly RegionCopies _owner;
-    private readonly Dictionary<int, byte[]> _digests = [];
+    private readonly RegionDigests _digests = new();
     private readonly BlockSet[] _lacks = new BlockSet[ReplicaMask.Places];
     private readonly IReadOnlyList<Overlay> _overlays;
     private readonly ReplicaMask _failed;
@@ -129,8 +129,10 @@ internal sealed partial class RegionCopy
     /// <summary>Handles received digests.</summary>
     /// <param name="issued">Highest operation issued in the range there.</param>
     /// <param name="digests">One of 16 bytes for each block; none if they cannot be read.</param>
-    public void OnDigests(int place, ulong issued, ReadOnlySpan<byte> digests)
+    /// <param name="unverified">The blocks for which the replica has no checksum.</param>
+    public void OnDigests(int place, ulong issued, ReadOnlySpan<byte> digests, BlockSet unverified)
     {
+        _digests.UnverifiedAt(place) = unverified;
         if (_step == CopyStep.Comparing)
         {
             OnCompared(place, issued, digests);
@@ -145,7 +147,7 @@ internal sealed partial class RegionCopy
     {
         _digests[place] = digests.ToArray();
         Issued = place == Source ? issued : Issued;
-        if (--_asked > 0)
+        if (--_asked > 0 || TryOutvote())
         {
             return;
         }
@@ -154,7 +156,9 @@ internal sealed partial class RegionCopy
         foreach (int target in Targets)
         {
             ReadOnlySpan<byte> known = MustWriteAnew(target) ? [] : _digests[target];
-            _lacks[target] = Difference(_digests[Source], known);
+
+            // Blocks that are corrupt on the source are handled separately.
+            _lacks[target] = _digests.Differing(Source, known, except: block => IsCorrupt(block, out _));
             _wanted |= _lacks[target];
             if (_rounds > 1 && known.Length > 0 && !_lacks[target].IsEmpty)
             {
@@ -221,6 +225,12 @@ internal sealed partial class RegionCopy
             return;
         }
 
+        if (_step == CopyStep.Outvoting)
+        {
+            OnWitnessChunk(chunk, payload);
+            return;
+        }
+
         Issued = Math.Max(Issued, chunk.Issued.Value);
         int first = (int)((chunk.OffsetBytes - OffsetBytes) / Block);
         int count = (chunk.LengthBytes + Block - 1) / Block;
@@ -264,24 +274,6 @@ internal sealed partial class RegionCopy
     // Only in the first round: later rounds read what this copy has written.
     private bool MustWriteAnew(int place) => _rounds == 1 && _failed.Has(place);
 
-    // Blocks that are corrupt on the source are handled separately.
-    private BlockSet Difference(ReadOnlySpan<byte> source, ReadOnlySpan<byte> target)
-    {
-        BlockSet lacks = default;
-        for (int block = 0; block * Digest.SizeBytes < source.Length; block++)
-        {
-            int at = block * Digest.SizeBytes;
-            bool isSame = !target.IsEmpty &&
-                source.Slice(at, Digest.SizeBytes).SequenceEqual(target.Slice(at, Digest.SizeBytes));
-            if (!isSame && !IsCorrupt(block, out _))
-            {
-                lacks = lacks.With(block);
-            }
-        }
-
-        return lacks;
-    }
-
     private void StepWhenDone()
     {
         if (_pushes > 0 || _blocksLeft > 0 || _asked > 0 || IsRescuing || _waitsForTurn)
@@ -319,30 +311,3 @@ internal sealed partial class RegionCopy
         }
     }
 }
-
-/// <summary>The steps of a copy.</summary>
-internal enum CopyStep : byte
-{
-    /// <summary>Nothing is known of the region yet.</summary>
-    None,
-    /// <summary>Source and targets send their digests.</summary>
-    Comparing,
-    /// <summary>Targets get what they lack.</summary>
-    Pushing,
-    /// <summary>Targets get all of a region that is new to them, or all its changed blocks.</summary>
-    PushingAll,
-    /// <summary>What was pushed is read at the targets.</summary>
-    ReadingBack,
-    /// <summary>Targets get what they lack, and further repairs are needed.</summary>
-    Mending,
-}
-
-/// <summary>A part of an operation that is beyond the claim of a region's source.</summary>
-/// <param name="Source">A replica that has applied it.</param>
-/// <param name="Holders">
-/// All replicas that have applied it. They may have applied later operations over it, but none without it.
-/// </param>
-/// <param name="OffsetBytes">Start of the part.</param>
-/// <param name="LengthBytes">Length, at most 1 MiB.</param>
-internal readonly record struct Overlay(
-    int Source, ReplicaMask Holders, ulong Sequence, long OffsetBytes, int LengthBytes);

@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -15,6 +16,7 @@ namespace Ublk.Replication.Primary;
 internal sealed class Scrub
 {
     private readonly ScrubWorld _world;
+    private readonly CopyPace _pace;
     private ScrubRegion[] _regions = [];
     private ScrubReport? _report;
     private ScrubHoles? _holes;
@@ -22,15 +24,16 @@ internal sealed class Scrub
     private int _next;
 
     /// <summary>Starts idle.</summary>
-    public Scrub(PrimaryOptions options, RequestIds ids, IPrimaryEffects effects) =>
-        _world = new ScrubWorld(options.Epoch, ids, effects);
+    /// <param name="pace">That of the resyncs, so that a scrub yields as they do.</param>
+    public Scrub(ScrubWorld world, CopyPace pace) => (_world, _pace) = (world, pace);
+
+    public bool IsRunning => _report is not null;
 
     /// <summary>Begins with the first region.</summary>
-    public void Begin(ScrubOptions options, VolumeMachine volume, Membership membership)
+    public void Begin(ScrubOptions options, VolumeMachine volume)
     {
         _world.Options = options;
         _world.Volume = volume;
-        _world.Membership = membership;
         _report = new ScrubReport();
         _holes = new ScrubHoles(_world);
         _regions = new ScrubRegion[options.RegionsAtOnce];
@@ -63,6 +66,14 @@ internal sealed class Scrub
         }
 
         _world.Now = now;
+        int requests = _world.Volume.RequestCount, underWay = 0;
+        foreach (ScrubRegion region in _regions)
+        {
+            underWay += region.IsFree ? 0 : 1;
+        }
+
+        int allowed = _pace.RegionsAt(requests, underWay, now);
+        _world.IsBackground = _pace.IsHostIdle(requests, now);
         bool isBusy = false;
         foreach (ScrubRegion region in _regions)
         {
@@ -72,8 +83,8 @@ internal sealed class Scrub
                 _report = region.Report(_report);
             }
 
-            // A region with no second replica to compare is done at once.
-            while (region.IsFree && _next < _world.Regions && now >= _nextStart &&
+            bool isAllowed = allowed-- > 0;
+            while (isAllowed && region.IsFree && _next < _world.Regions && now >= _nextStart &&
                 _holes!.CountFrom(_next) is { } holes)
             {
                 if (holes > 0)
@@ -89,7 +100,6 @@ internal sealed class Scrub
 
                 _nextStart = _world.Options.IntervalNs == 0 ? long.MinValue : now + _world.Options.IntervalNs;
                 region.Begin(_next++);
-                _report = region.IsDone ? region.Report(_report) : _report;
             }
 
             isBusy |= !region.IsFree;
@@ -124,18 +134,12 @@ internal sealed class Scrub
     public void OnHoles(int place, RequestId id, RegionRuns holes) => _holes?.OnHoles(place, id, holes);
 
     /// <summary>Handles digests if they are the reply to a scrub request.</summary>
-    /// <param name="payload">The bytes; released here if handled.</param>
-    public bool TryTake(int place, in Digests digests, in IoBuffer payload)
+    public bool TryTake(int place, in Digests digests, in IoBuffer payload, BlockSet unverified)
     {
         foreach (ScrubRegion region in _regions)
         {
-            if (region.TryTake(place, digests, payload))
+            if (region.TryTake(place, digests, payload, unverified))
             {
-                if (digests.PayloadBytes > 0)
-                {
-                    _world.Effects.ReleasePayload(payload);
-                }
-
                 return true;
             }
         }
@@ -167,21 +171,32 @@ internal sealed class Scrub
 }
 
 /// <summary>What the regions of one scrub share.</summary>
-internal sealed class ScrubWorld(Epoch epoch, RequestIds ids, IPrimaryEffects effects)
+internal sealed class ScrubWorld(Epoch epoch, RequestIds ids, IPrimaryEffects effects, Membership membership)
 {
     public Epoch Epoch => epoch;
 
-    public RequestIds Ids => ids;
+    /// <summary>Whether only corrupt blocks are of interest.</summary>
+    public bool IsRepair { get; init; }
+
+    /// <summary>Whether no host waits, so that the reads may yield to other volumes.</summary>
+    public bool IsBackground { get; set; }
 
     public IPrimaryEffects Effects => effects;
 
     public VolumeMachine Volume { get; set; } = null!;
 
-    public Membership Membership { get; set; } = null!;
+    public Membership Membership => membership;
 
     public ScrubOptions Options { get; set; } = new();
 
     public long Now { get; set; }
 
     public int Regions => MetadataState.RegionsOf(Membership.SizeBytes);
+
+    /// <summary>
+    /// The fewest replicas in a comparison. A volume's only replica is checked by its checksums.
+    /// </summary>
+    public int LeastCompared => Math.Min(2, Membership.Current.Members.Count);
+
+    public RequestId NextId() => IsBackground ? ids.NextBackground() : ids.Next();
 }

@@ -58,7 +58,7 @@ internal sealed class ScrubHoles(ScrubWorld world)
         Asked = world.Volume.Replicas.Counting;
         _end = Math.Min(world.Regions, first + MessageLimits.MaxHoleRegions);
         (_holes, _comparedSinceAsked) = (RegionRuns.None, 0);
-        bool canTell = Asked.Count > 1 && world.Membership.Current.Members.Count > 1;
+        bool canTell = Asked.Count >= world.LeastCompared;
         foreach (int place in Asked)
         {
             canTell &= world.Effects.IsOpen(place);
@@ -69,7 +69,7 @@ internal sealed class ScrubHoles(ScrubWorld world)
             return;
         }
 
-        (_awaited, _id) = (Asked, world.Ids.Next());
+        (_awaited, _id) = (Asked, world.NextId());
         _holes = new RegionRuns([new VersionRun(first, _end - first, Sequence.None)]);
         foreach (int place in Asked)
         {

@@ -1,6 +1,6 @@
 using System.IO.Hashing;
 using Ublk.Replication.Changes;
-using Ublk.Replication.Replica;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -33,6 +33,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
     private readonly byte[]?[] _digests = new byte[]?[ReplicaMask.Places];
     private readonly uint[] _asked = new uint[ReplicaMask.Places];
     private readonly ReplicaMask[] _wrong = new ReplicaMask[Blocks];
+    private readonly BlockSet[] _unverified = new BlockSet[ReplicaMask.Places];
     private BlockSet _differed;
     private BlockSet _differs;
     private BlockSet _hopeless;
@@ -104,7 +105,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
 
     /// <summary>Handles received digests.</summary>
     /// <returns>Whether they were asked for here.</returns>
-    public bool TryTake(int place, in Digests digests, in IoBuffer payload)
+    public bool TryTake(int place, in Digests digests, in IoBuffer payload, BlockSet unverified)
     {
         if (!_awaited.Has(place) || _asked[place] != digests.Id.Value)
         {
@@ -112,6 +113,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
         }
 
         _awaited = _awaited.Without(place);
+        _unverified[place] = unverified;
         if (digests.Status == AnswerStatus.Ok && digests.PayloadBytes == BlockCount * Digest.SizeBytes)
         {
             payload.Span.CopyTo(_digests[place] ??= new byte[Blocks * Digest.SizeBytes]);
@@ -189,9 +191,17 @@ internal sealed class ScrubRegion(ScrubWorld world)
             repaired += outcome == ScrubOutcome.Repaired ? block - first : 0;
             left += outcome == ScrubOutcome.Repaired ? 0 : block - first;
             long start = (long)first * Block;
-            world.Effects.Differs(new ScrubDifference(
+            var difference = new ScrubDifference(
                 _offset + start, Math.Min(_length, (long)block * Block) - start,
-                _wrong[first].IsEmpty ? _compared : _wrong[first], outcome));
+                _wrong[first].IsEmpty ? _compared : _wrong[first], outcome);
+            if (!world.IsRepair)
+            {
+                world.Effects.Differs(difference);
+            }
+            else if (outcome == ScrubOutcome.Repaired)
+            {
+                world.Effects.Repaired(difference);
+            }
         }
 
         _region = Free;
@@ -221,8 +231,8 @@ internal sealed class ScrubRegion(ScrubWorld world)
         _source = Free;
         _compareAt = long.MaxValue;
         _compared = world.Volume.Replicas.Counting;
-        IsDone = world.Membership.Current.Members.Count < 2 || _attempts++ == MaxAttempts;
-        if (IsDone || _compared.Count < 2)
+        IsDone = _attempts++ == MaxAttempts;
+        if (IsDone || _compared.Count < world.LeastCompared)
         {
             Retry(); // An absent replica may return.
             return;
@@ -233,7 +243,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
         _unreadable = default;
         foreach (int place in _compared)
         {
-            RequestId id = world.Ids.Next();
+            RequestId id = world.NextId();
             _asked[place] = id.Value;
             world.Effects.Send(place, new DigestsRequest(
                 world.Epoch, id, _offset, _length, Block, new Sequence(world.Volume.Window.Next - 1)));
@@ -254,12 +264,19 @@ internal sealed class ScrubRegion(ScrubWorld world)
         _differs = default;
         _hopeless = default;
         _wanted = default;
+        BlockSet same = default;
         bool isAnyHopeful = false;
         for (int block = 0; block < BlockCount; block++)
         {
             if (IsSame(block))
             {
+                same = same.With(block);
                 continue;
+            }
+
+            if (world.IsRepair && ReadableOf(block) == _compared.Outside(_unreadable))
+            {
+                continue; // Only a scrub knows which replicas may have copied wrong bytes.
             }
 
             ReplicaMask right = MostOf(block);
@@ -279,6 +296,11 @@ internal sealed class ScrubRegion(ScrubWorld world)
                 _wanted = _wanted.With(block);
                 _blocksLeft++;
             }
+        }
+
+        foreach (int place in _compared)
+        {
+            StreamMessages.Agree(world.Effects, place, world.Epoch, _region, same & _unverified[place]);
         }
 
         bool isAnyHopeless = !_hopeless.IsEmpty;
@@ -313,7 +335,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
 
     private void Fetch()
     {
-        RequestId id = world.Ids.Next();
+        RequestId id = world.NextId();
         _asked[_source] = id.Value;
         StreamMessages.AskBlocks(
             world.Effects, _source, new CopyRequest(world.Epoch, id, _offset, _length), _wanted);
@@ -333,8 +355,7 @@ internal sealed class ScrubRegion(ScrubWorld world)
         return true;
     }
 
-    // The majority that agrees on the block, among the replicas that can read it; empty if there is none.
-    private ReplicaMask MostOf(int block)
+    private ReplicaMask ReadableOf(int block)
     {
         ReplicaMask readable = default;
         foreach (int place in _compared)
@@ -342,6 +363,14 @@ internal sealed class ScrubRegion(ScrubWorld world)
             readable = readable.Set(place, IsReadable(place, block));
         }
 
+        return readable;
+    }
+
+    // The majority that agrees on the block, among the replicas that can read it; empty if there is none. A
+    // tie goes to those that are not known to be damaged, and then to those whose checksums vouch for it.
+    private ReplicaMask MostOf(int block)
+    {
+        ReplicaMask readable = ReadableOf(block);
         ReplicaMask voters = readable.Outside(world.Options.Copies);
         ReplicaMask trusted = voters.Outside(world.Options.Suspects);
         if (trusted.IsEmpty && voters.Count < 2)
@@ -350,8 +379,19 @@ internal sealed class ScrubRegion(ScrubWorld world)
         }
 
         ReplicaMask most = MostOf(block, voters, readable);
-        bool isTie = most.IsEmpty && _compared.HasAll(world.Membership.Current.Members);
-        return isTie ? MostOf(block, trusted, readable) : most;
+        if (!most.IsEmpty || !_compared.HasAll(world.Membership.Current.Members))
+        {
+            return most;
+        }
+
+        ReplicaMask verified = default;
+        foreach (int place in trusted)
+        {
+            verified = verified.Set(place, !_unverified[place].Has(block));
+        }
+
+        most = MostOf(block, trusted, readable);
+        return most.IsEmpty ? MostOf(block, verified, readable) : most;
     }
 
     private ReplicaMask MostOf(int block, ReplicaMask voters, ReplicaMask readable)

@@ -61,4 +61,15 @@ internal static class StreamMessages
             });
         }
     }
+
+    /// <summary>
+    /// Tells a replica that some of its unverified blocks are right, unless there are none.
+    /// </summary>
+    public static void Agree(IPrimaryEffects effects, int place, Epoch epoch, int region, BlockSet blocks)
+    {
+        if (!blocks.IsEmpty)
+        {
+            effects.Send(place, new Agreed(epoch, region, blocks.Lower, blocks.Upper));
+        }
+    }
 }

@@ -128,28 +128,12 @@ public sealed partial class VolumePrimary
     {
         if (RegionRuns.Read(reply.Runs, Store.MetadataState.RegionsOf(SizeBytes)) is { } holes)
         {
-            _scrub.OnHoles(place, reply.Id, holes);
+            _scrubs.Whole.OnHoles(place, reply.Id, holes);
             _admissions.OnHoles(place, reply.Id, holes);
         }
         else
         {
             _effects.Close(place, CloseReason.ProtocolError, "the list of holes is invalid");
-        }
-    }
-
-    private void OnDigests(int place, in Digests digests, in IoBuffer payload)
-    {
-        if (!_scrub.TryTake(place, digests, payload))
-        {
-            Answers.Copies.OnDigests(place, digests, payload);
-        }
-    }
-
-    private void OnCopyChunk(int place, in CopyChunk chunk, in IoBuffer payload)
-    {
-        if (!_scrub.TryTake(place, chunk, payload))
-        {
-            Answers.Copies.OnChunk(place, chunk, payload);
         }
     }
 

@@ -17,6 +17,7 @@ public sealed partial class VolumePrimary
             if (_promotion.Led is { } led)
             {
                 _volume.BeginLed(Store.MetadataState.RegionsOf(_membership.SizeBytes), led.Touched);
+                _admissions.Undecided = led.Undecided(_membership.Current);
             }
 
             for (int place = 0; place < _isOpen.Length; place++)
@@ -48,7 +49,8 @@ public sealed partial class VolumePrimary
             _effects.ConfigurationChanged();
         }
 
-        _scrub.Step(_now);
+        _volume?.IsUndecided = _admissions.Undecided is { IsOpen: true };
+        _scrubs.Step(_volume, _now);
         _admissions.Copies.Turns.Step(isHostWaiting: _volume is not { Replicas.CanServe: true });
         _alarm.SetForCopies(_admissions.Copies.Turns.NextAt);
         PrimaryStage stage = CurrentStage();

@@ -1,5 +1,6 @@
 using Ublk.Replication.State;
 using Ublk.Uring;
+using Ublk.Uring.Native;
 using Ublk.Wire;
 using Ublk.Wire.Blocks;
 using Ublk.Wire.Ids;
@@ -22,7 +23,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
     private readonly Promotion _promotion;
     private readonly Admissions _admissions;
     private readonly PeerReads _reads;
-    private readonly Scrub _scrub;
+    private readonly Scrubs _scrubs;
     private readonly Regrouping _regrouping;
     private readonly bool[] _isOpen = new bool[ReplicaMask.Places];
     private readonly WriterAlarm _alarm;
@@ -40,7 +41,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
         _promotion = new Promotion(options, ids, effects, _membership);
         _admissions = new Admissions(options, ids, effects, _promotion, _membership);
         _reads = new PeerReads(options.Epoch, ids, effects);
-        _scrub = new Scrub(options, ids, effects);
+        _scrubs = new Scrubs(options.Epoch, ids, effects, _membership, _admissions.Pace);
         _regrouping = new Regrouping(options, effects, _membership);
     }
 
@@ -123,7 +124,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
             _reads.OnLost(place, read => _volume.OnReadEnded(read, place, BlockStatus.Gone, now));
         }
 
-        _scrub.OnLost(place);
+        _scrubs.OnLost(place);
         _admissions.OnLost(place); // Copies from it need another source.
         Step();
     }
@@ -147,8 +148,14 @@ public sealed partial class VolumePrimary : IVolumeEffects
                 break;
             case MessageKind.Versions: Answers.OnVersions(place, head.Read<Versions>()); break;
             case MessageKind.EpochStarted: OnEpochStarted(place, head.Read<EpochStarted>()); break;
-            case MessageKind.Digests: OnDigests(place, head.Read<Digests>(), payload); break;
-            case MessageKind.CopyChunk: OnCopyChunk(place, head.Read<CopyChunk>(), payload); break;
+            case MessageKind.Digests:
+                _scrubs.OnDigests(place, head.Read<Digests>(), payload, Answers.Copies);
+                break;
+            case MessageKind.Unverified: _scrubs.OnUnverified(place, head.Read<Unverified>()); break;
+            case MessageKind.Damaged: _scrubs.Repairs.Add(head.Read<Damaged>().Region); break;
+            case MessageKind.CopyChunk:
+                _scrubs.OnChunk(place, head.Read<CopyChunk>(), payload, Answers.Copies);
+                break;
             case MessageKind.Copied: OnCopied(place, head.Read<Copied>()); break;
             case MessageKind.Holes: OnHoles(place, head.Read<Holes>()); break;
             case MessageKind.ChangedBlocks:
@@ -176,7 +183,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
         SetClock(now);
         VolumeMachine volume = _volume ?? throw new InvalidOperationException(NotServed);
         uint crc = request.Operation == BlockOperation.Write ? Crc32C.Compute(request.Buffer.Span) : 0;
-        volume.Submit(request, crc, _admissions.Watch(completion), now);
+        volume.Submit(request, crc, _admissions.Watch(completion, _scrubs.Whole.IsRunning), now);
         Step();
     }
 
@@ -190,7 +197,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
         BlockStatus status = BlockStatus.Ok;
         if (result != lengthBytes)
         {
-            status = result == -Uring.Native.Errno.EINVAL ? BlockStatus.NeedsMemory : BlockStatus.IoError;
+            status = result is -Errno.EINVAL or -Errno.EILSEQ ? BlockStatus.NeedsMemory : BlockStatus.IoError;
         }
 
         _volume!.OnReadEnded(read, _options.Local, status, now);
@@ -212,7 +219,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
     public void BeginScrub(ScrubOptions options, long now)
     {
         SetClock(now);
-        _scrub.Begin(options, _volume ?? throw new InvalidOperationException(NotServed), _membership);
+        _scrubs.Whole.Begin(options, _volume ?? throw new InvalidOperationException(NotServed));
         Step();
     }
 
@@ -290,7 +297,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
     void IVolumeEffects.SendOperation(int replica, in WindowOperation operation, ulong committed)
     {
         _admissions.OnOperation(operation);
-        _scrub.OnOperation(operation);
+        _scrubs.OnOperation(operation);
         Write write = StreamMessages.WriteOf(operation, _options.Epoch, committed, _volume!.Replicas.View);
         if (operation.Operation == BlockOperation.Write)
         {
@@ -325,6 +332,9 @@ public sealed partial class VolumePrimary : IVolumeEffects
 
     bool IVolumeEffects.CanReadLocally(long offsetBytes, long lengthBytes) =>
         _effects.CanReadLocally(offsetBytes, lengthBytes);
+
+    bool IVolumeEffects.CanReadDirectly(long offsetBytes, in IoBuffer buffer) =>
+        _effects.CanReadDirectly(offsetBytes, buffer);
 
     void IVolumeEffects.ReadLocally(ulong read, long offsetBytes, in IoBuffer buffer) =>
         _effects.ReadLocally(read, offsetBytes, buffer);

@@ -1,3 +1,4 @@
+using Ublk.Replication.Checksums;
 using Ublk.Replication.State;
 using Ublk.Uring;
 using Ublk.Wire.Messages;
@@ -53,8 +54,8 @@ public interface IReplicaEffects
     void ReadChecksums(ulong io, int page, in IoBuffer buffer);
 
     /// <summary>
-    /// Write a page of the checksum file; ends like a write. Checksums may change meanwhile; writing either
-    /// the old or the new value is correct.
+    /// Write a page or the header of the checksum file; ends like a write. Checksums may change meanwhile;
+    /// writing either the old or the new value is correct.
     /// </summary>
     /// <param name="io">The operation's ID.</param>
     /// <param name="buffer">Its 4096 bytes.</param>
@@ -64,15 +65,17 @@ public interface IReplicaEffects
     /// <param name="io">The operation's ID.</param>
     void SyncChecksums(ulong io);
 
-    /// <summary>A block is corrupt: its checksum does not match.</summary>
+    /// <summary>A block is corrupt, and was not known to be: its checksum does not match.</summary>
     /// <param name="offsetBytes">Start of the 4 KiB in the volume.</param>
-    void FoundCorrupt(long offsetBytes);
+    /// <param name="isLost">Whether it was marked as lost, which is no fault of this disk.</param>
+    void FoundCorrupt(long offsetBytes, bool isLost);
 
-    /// <summary>A block was read and matches its checksum. Only for reports, so it may be ignored.</summary>
-    /// <param name="offsetBytes">Start of the 4 KiB in the volume.</param>
-    void FoundIntact(long offsetBytes)
-    {
-    }
+    /// <summary>The last block that was known to be corrupt is intact again.</summary>
+    void FoundIntact();
+
+    /// <summary>A read that was given to <see cref="ReplicaMachine.OnHostRead"/> has ended.</summary>
+    /// <param name="result">Bytes, or −errno; −EILSEQ if it could not be verified in its buffer.</param>
+    void HostReadEnded(in HostRead read, int result);
 
     /// <summary>
     /// Extend the image, the checksum file, and the live page, durably; ends with

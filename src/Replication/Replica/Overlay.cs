@@ -145,7 +145,7 @@ internal sealed partial class Overlay
         {
             if (result == -Errno.EILSEQ)
             {
-                Drop($"cannot {what}: a block is corrupt; repair it with: qublk volume scrub NAME");
+                Drop($"cannot {what}: {Snapshots.SnapshotException.CorruptBlock}");
             }
             else if (result != expected)
             {

@@ -1,3 +1,4 @@
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Snapshots;
 using Ublk.Uring;
 
@@ -7,8 +8,7 @@ namespace Ublk.Replication.Replica;
 /// Holds each change of an image back until every overlay has the old bytes. The stream, a resync, a
 /// reconcile and the marks of lost blocks all pass through here. Without overlays it only passes them on.
 /// </summary>
-/// <param name="inner">The image, with or without checksums.</param>
-internal sealed class OverlayAccess(ReplicaContext context, ImageAccess inner) : ImageAccess
+internal sealed class OverlayAccess(ReplicaContext context, ReplicaChecksums inner)
 {
     private const long WaitLimitNs = 10_000_000_000;
 
@@ -24,13 +24,6 @@ internal sealed class OverlayAccess(ReplicaContext context, ImageAccess inner) :
         Zero,
         Expect,
     }
-
-    /// <summary>The image below the overlays.</summary>
-    public ImageAccess Inner => inner;
-
-    public override bool HasChecksums => inner.HasChecksums;
-
-    public override bool HasFailed => inner.HasFailed;
 
     /// <summary>Keeps the image's present bytes for a cut. No change may be in flight.</summary>
     public Overlay Add(Cut cut, ChangeTable table)
@@ -78,7 +71,8 @@ internal sealed class OverlayAccess(ReplicaContext context, ImageAccess inner) :
     /// <summary>Issues the changes that no overlay needs to hold back any more, oldest first.</summary>
     public void GoOn() => _waiting.RemoveAll(change => TryIssue(change));
 
-    public override void Write(ulong io, long offsetBytes, in IoBuffer bytes)
+    /// <inheritdoc cref="ReplicaChecksums.Write"/>
+    public void Write(ulong io, long offsetBytes, in IoBuffer bytes, uint[]? checksums = null)
     {
         if (_overlays.Count > 0)
         {
@@ -86,29 +80,17 @@ internal sealed class OverlayAccess(ReplicaContext context, ImageAccess inner) :
         }
         else
         {
-            inner.Write(io, offsetBytes, bytes);
+            inner.Write(io, offsetBytes, bytes, checksums);
         }
     }
 
-    public override void Zero(ulong io, long offsetBytes, long lengthBytes, bool keepsSpace) =>
+    /// <inheritdoc cref="ReplicaChecksums.Zero"/>
+    public void Zero(ulong io, long offsetBytes, long lengthBytes, bool keepsSpace) =>
         Begin(new Change(keepsSpace ? Verb.Zero : Verb.Punch, io, offsetBytes, lengthBytes));
 
-    public override void Expect(ulong io, long offsetBytes, uint checksum) =>
+    /// <inheritdoc cref="ReplicaChecksums.Expect"/>
+    public void Expect(ulong io, long offsetBytes, uint checksum) =>
         Begin(new Change(Verb.Expect, io, offsetBytes, 1, Checksum: checksum));
-
-    public override void Read(ulong io, long offsetBytes, in IoBuffer buffer) =>
-        inner.Read(io, offsetBytes, buffer);
-
-    public override void Sync(ulong io) => inner.Sync(io);
-
-    public override void ExpectWhole() => inner.ExpectWhole();
-
-    public override void TrustChecksums(int firstRegion, int count) =>
-        inner.TrustChecksums(firstRegion, count);
-
-    public override bool IsBad(long offsetBytes, out uint kept) => inner.IsBad(offsetBytes, out kept);
-
-    public override void Complete(ulong io, int result) => inner.Complete(io, result);
 
     private void Begin(in Change change)
     {
@@ -136,7 +118,7 @@ internal sealed class OverlayAccess(ReplicaContext context, ImageAccess inner) :
         switch (change.Verb)
         {
             case Verb.Write:
-                inner.Write(change.Io, change.OffsetBytes, change.Bytes);
+                inner.Write(change.Io, change.OffsetBytes, change.Bytes, checksums: null);
                 break;
             case Verb.Expect:
                 inner.Expect(change.Io, change.OffsetBytes, change.Checksum);

@@ -20,9 +20,8 @@ internal sealed class ReplicaChanges(ReplicaContext context)
     {
         MetadataState state = context.State;
 
-        // After a power loss or a failure, and in copied files, the image may differ anywhere. And stored
-        // checksums of missing regions become known again only by a comparison.
-        if (state.Condition != ReplicaCondition.Sound || state.Boot.IsCopy || !context.VersionsTell)
+        // After a power loss or a failure, and in copied files, the image may differ anywhere.
+        if (state.Condition != ReplicaCondition.Sound || state.Boot.IsCopy)
         {
             _known = null;
             return;

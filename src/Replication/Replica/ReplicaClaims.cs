@@ -167,8 +167,7 @@ internal sealed class ReplicaClaims
     private List<IntentRun> Intents()
     {
         var unsure = new GrainMap(State.Intents.Grains);
-        bool knowsAll = IsMemoryIntact && State.Condition == ReplicaCondition.Sound &&
-            _context.VersionsTell;
+        bool knowsAll = IsMemoryIntact && State.Condition == ReplicaCondition.Sound;
         foreach ((_, int first, int count) in knowsAll ? [] : _context.RequiredIntents())
         {
             unsure.Add(first, count);

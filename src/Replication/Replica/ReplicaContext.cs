@@ -1,4 +1,5 @@
 using Ublk.Replication.Changes;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -20,8 +21,11 @@ internal sealed class ReplicaContext
 
     public required IReplicaEffects Effects { get; init; }
 
-    /// <summary>The image, with or without checksums.</summary>
-    public ImageAccess Image { get; set; } = null!;
+    /// <summary>Takes all changes of the image.</summary>
+    public OverlayAccess Image { get; set; } = null!;
+
+    /// <summary>Takes the reads of the image, and keeps its checksums.</summary>
+    public ReplicaChecksums Checksums { get; set; } = null!;
 
     /// <summary>The live page; replaced when the volume grows.</summary>
     public required LivePage<MappedLiveMemory> Live { get; set; }
@@ -72,10 +76,10 @@ internal sealed class ReplicaContext
         offsetBytes + lengthBytes <= State.SizeBytes;
 
     /// <summary>Why an operation is refused; null if it is accepted.</summary>
-    /// <param name="payload">The bytes of a write.</param>
+    /// <param name="crc">The CRC-32C of the payload that has arrived.</param>
     /// <param name="next">The next sequence of the session.</param>
     /// <param name="highest">Highest sequence that may be in flight.</param>
-    public string? RefusalOf(in Write write, in IoBuffer payload, ulong next, ulong highest)
+    public string? RefusalOf(in Write write, uint crc, ulong next, ulong highest)
     {
         if (write.Sequence.Value != next)
         {
@@ -93,7 +97,7 @@ internal sealed class ReplicaContext
             return $"operation {next} is beyond {highest}, the last that may be in flight";
         }
 
-        return write.Operation == Mutation.Write && Crc32C.Compute(payload.Span) != write.Crc32C
+        return write.Operation == Mutation.Write && crc != write.Crc32C
             ? $"the bytes of operation {next} do not match their checksum" : null;
     }
 
@@ -106,7 +110,7 @@ internal sealed class ReplicaContext
             return "a pushed piece has an error status";
         }
 
-        if (chunk.Flags == CopyFlags.ChecksumOnly && !Image.HasChecksums)
+        if (chunk.Flags == CopyFlags.ChecksumOnly && !Checksums.IsKept)
         {
             return "a checksum-only piece was sent to a replica without checksums";
         }
@@ -123,13 +127,6 @@ internal sealed class ReplicaContext
 
         return null;
     }
-
-    /// <summary>
-    /// Whether region versions describe the data after a restart that lost nothing. False with checksums:
-    /// those that a killed process had not written are known again only after a comparison, so all hot
-    /// regions must be compared.
-    /// </summary>
-    public bool VersionsTell => !Image.HasChecksums;
 
     /// <summary>Regions, first and last, that are about to become missing: nothing counts there.</summary>
     public List<(int First, int Last)> Breaking { get; } = [];
@@ -168,7 +165,7 @@ internal sealed class ReplicaContext
             {
                 int region = at / StoreFormat.GrainsPerRegion;
                 int end = Math.Min(first + count, (region + 1) * StoreFormat.GrainsPerRegion);
-                if (!VersionsTell || Live.Version(region) > Live.Clearable)
+                if (Live.Version(region) > Live.Clearable)
                 {
                     yield return (region, at, end - at);
                 }
@@ -252,8 +249,10 @@ internal enum ReplicaIo : byte
     ChecksumRead,
     /// <summary>A checksum page is written; its cache frame.</summary>
     ChecksumWrite,
-    /// <summary>The checksum file is synced.</summary>
+    /// <summary>A step of a sync of the checksum file: its header, the sync, or its record.</summary>
     ChecksumSync,
+    /// <summary>A read of a region with stale checksums.</summary>
+    Stale,
     /// <summary>A read for an overlay; its number.</summary>
     Overlay,
     /// <summary>The record of a close in order.</summary>

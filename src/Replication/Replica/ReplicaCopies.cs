@@ -8,6 +8,7 @@ namespace Ublk.Replication.Replica;
 /// <summary>
 /// Pieces that a writer pushes while it reconciles, before its epoch has started: each with its intents
 /// durable first, then written, then answered (docs/internals/replication.md, section 6 step 4 and rule 4).
+/// The leader after an outage also gets pieces later, and syncs each before it answers (rule 36).
 /// </summary>
 internal sealed class ReplicaCopies
 {
@@ -19,11 +20,14 @@ internal sealed class ReplicaCopies
     private readonly Copy[] _copies;
     private readonly Queue<int> _marking;
     private readonly Queue<Copy> _waiting = new();
+    private readonly ReplicaFlushes _flushes;
+    private readonly Queue<(int Slot, ulong Sync)> _syncing = new();
 
     /// <summary>Starts with nothing in flight.</summary>
     /// <param name="intents">Makes intents durable before writes.</param>
-    public ReplicaCopies(ReplicaContext context, ReplicaIntents intents)
+    public ReplicaCopies(ReplicaContext context, ReplicaIntents intents, ReplicaFlushes flushes)
     {
+        _flushes = flushes;
         _context = context;
         _intents = intents;
         _copies = new Copy[context.Options.MaxCopies];
@@ -33,6 +37,9 @@ internal sealed class ReplicaCopies
     /// <summary>Pieces in flight, with those that wait for their turn.</summary>
     public int Count { get; private set; }
 
+    /// <summary>Whether those pieces have come after the start of the epoch.</summary>
+    public bool AreLate => _intents.IsHeld;
+
     /// <summary>Takes a piece.</summary>
     /// <param name="session">The sending session.</param>
     /// <param name="payload">Its bytes; this call takes ownership.</param>
@@ -41,7 +48,13 @@ internal sealed class ReplicaCopies
     {
         bool hasBytes = chunk.PayloadBytes > 0;
         string? refusal = _context.RefusalOf(chunk, payload);
-        if (refusal is not null || _waiting.Count == MaxWaiting)
+        bool isLate = _context.State.EpochStart.Epoch == chunk.Epoch.Value;
+
+        // A hole without a new version would look like an image that was emptied, so zeros are written.
+        bool isRented = isLate && chunk.Flags == CopyFlags.Zero;
+        IoBuffer zeros = default;
+        if (refusal is not null || _waiting.Count == MaxWaiting ||
+            (isRented && !_context.Effects.TryRent(chunk.LengthBytes, out zeros)))
         {
             Release(hasBytes, payload);
             if (refusal is null)
@@ -52,13 +65,16 @@ internal sealed class ReplicaCopies
             return refusal;
         }
 
+        zeros.Span.Clear();
         _waiting.Enqueue(new Copy
         {
             IsUsed = true, Session = session, Epoch = chunk.Epoch, Id = chunk.Id, HasBytes = hasBytes,
             Expected = chunk.Flags == CopyFlags.ChecksumOnly ? chunk.Crc32C : null,
-            OffsetBytes = chunk.OffsetBytes, LengthBytes = chunk.LengthBytes, Payload = payload,
+            OffsetBytes = chunk.OffsetBytes, LengthBytes = chunk.LengthBytes, IsRented = isRented,
+            Payload = isRented ? zeros : payload,
         });
         Count++;
+        _intents.IsHeld = isLate;
         BeginWaiting();
         return null;
     }
@@ -78,15 +94,41 @@ internal sealed class ReplicaCopies
     /// <returns>Whether it succeeded. If not, nothing is reported until the failure is durable.</returns>
     public bool OnImageEnded(int slot, int result)
     {
+        if (result >= 0 && AreLate)
+        {
+            _syncing.Enqueue((slot, _flushes.Begun + 1));
+        }
+        else
+        {
+            End(slot, isWritten: result >= 0);
+        }
+
+        return result >= 0;
+    }
+
+    /// <summary>Answers the late pieces that are synced.</summary>
+    public void Step()
+    {
+        while (_syncing.TryPeek(out var first) && (_flushes.Ended >= first.Sync || _context.IsFailed))
+        {
+            End(_syncing.Dequeue().Slot, isWritten: !_context.IsFailed);
+        }
+
+        if (_syncing.Count > 0 && !_flushes.IsBusy)
+        {
+            _flushes.WantAnyway();
+        }
+    }
+
+    private void End(int slot, bool isWritten)
+    {
         Copy copy = Remove(slot);
-        bool isWhole = result >= 0 && (!copy.HasBytes || result == copy.LengthBytes);
-        if (isWhole)
+        if (isWritten)
         {
             Answer(copy.Session, copy.Epoch, copy.Id, AnswerStatus.Ok);
         }
 
         BeginWaiting();
-        return isWhole;
     }
 
     // Starts waiting pieces in arrival order.
@@ -123,9 +165,13 @@ internal sealed class ReplicaCopies
     private void Issue(int slot)
     {
         ref Copy copy = ref _copies[slot];
-        DoubtVersion(copy.OffsetBytes);
+        if (!AreLate)
+        {
+            DoubtVersion(copy.OffsetBytes);
+        }
+
         ulong io = ReplicaContext.Name(ReplicaIo.Copy, (ulong)slot);
-        if (copy.HasBytes)
+        if (copy.HasBytes || copy.IsRented)
         {
             _context.Image.Write(io, copy.OffsetBytes, copy.Payload);
         }
@@ -149,7 +195,13 @@ internal sealed class ReplicaCopies
         Copy copy = _copies[slot];
         _copies[slot] = default;
         Count--;
+        _intents.IsHeld &= Count > 0;
         Release(copy.HasBytes, copy.Payload);
+        if (copy.IsRented)
+        {
+            _context.Effects.Return(copy.Payload);
+        }
+
         return copy;
     }
 
@@ -168,6 +220,7 @@ internal sealed class ReplicaCopies
     {
         public bool IsUsed;
         public bool HasBytes;
+        public bool IsRented;
         public int Session;
         public Epoch Epoch;
         public RequestId Id;

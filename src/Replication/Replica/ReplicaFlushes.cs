@@ -123,7 +123,7 @@ internal sealed class ReplicaFlushes
             Begun++;
             (_wasWanted, _isWanted) = (_isWanted, false);
             _syncedThrough = _progress.Applied;
-            _context.Image.Sync(ReplicaContext.Name(ReplicaIo.Sync));
+            _context.Effects.SyncImage(ReplicaContext.Name(ReplicaIo.Sync));
         }
     }
 

@@ -24,6 +24,7 @@ internal sealed class ReplicaHoles(
     private (Search Offer, ulong Sync)? _syncing;
     private Search? _recording;
     private ulong _lastSearch;
+    private bool _hasSyncedChecksums;
 
     /// <summary>Whether no request is open.</summary>
     public bool IsIdle => _searches.Count == 0 && _syncing is null && _recording is null;
@@ -39,6 +40,7 @@ internal sealed class ReplicaHoles(
         }
 
         var search = new Search(session, request.Epoch, request.Id, request.IsOffer, RegionRuns.None);
+        context.Checksums.Sync.Want(); // The search reads their file.
         if (!request.IsOffer && request.Position.Value <= resync.HighestAccepted())
         {
             Begin(search with { Regions = regions.WithVersions((region, _) => SettledVersionOf(region)) });
@@ -48,7 +50,10 @@ internal sealed class ReplicaHoles(
             // A hole may come from a discard or a piece that is not on stable media yet.
             ulong applied = resync.Applied();
             regions = regions.Where((region, version) => version <= applied && MayTake(region, version));
-            _syncing = (search with { Regions = regions }, flushes.Begun + 1);
+            search = search with { Regions = regions };
+            (_syncing, _hasSyncedChecksums) = ((search, flushes.Begun + 1), false);
+            context.Checksums.Sync.WhenSynced(
+                () => _hasSyncedChecksums |= ReferenceEquals(_syncing?.Offer, search));
             flushes.WantAnyway();
         }
         else
@@ -62,7 +67,8 @@ internal sealed class ReplicaHoles(
     /// <summary>Goes on with an offer whose sync has ended, or may never end.</summary>
     public void Step()
     {
-        if (_syncing is var (offer, sync) && (flushes.Ended >= sync || !MayTell(offer)))
+        if (_syncing is var (offer, sync) &&
+            ((flushes.Ended >= sync && _hasSyncedChecksums) || !MayTell(offer)))
         {
             _syncing = null;
             Begin(offer);
@@ -74,14 +80,21 @@ internal sealed class ReplicaHoles(
     {
         Search search = _searches[number];
         _ = _searches.Remove(number);
-        holes = MayTell(search) ? holes : RegionRuns.None;
+
+        // Only a read ends the report of a corrupt block, even if it was discarded since.
+        holes = MayTell(search) ? context.Checksums.Corrupt.LeaveOut(holes) : RegionRuns.None;
         if (search.IsOffer)
         {
-            Record(search with { Regions = holes.Where(MayTake).Shortened() });
+            Record(search with { Regions = holes.Where(MayRecord).Shortened() });
         }
         else
         {
             holes = holes.Where((region, version) => SettledVersionOf(region) == version);
+            foreach ((long first, long count, _) in holes.Runs)
+            {
+                context.Checksums.Doubts.Remove((int)first, (int)count);
+            }
+
             Answer(search with { Regions = holes.Shortened() });
         }
     }
@@ -98,16 +111,20 @@ internal sealed class ReplicaHoles(
         isInStream(search.Session) && !context.IsFailed && context.Breaking.Count == 0 &&
         !context.State.Condition.HasFlag(ReplicaCondition.Failed);
 
-    // Above D, a write may be in flight, or it or its checksum only in a cache.
+    // Above D, a write may be in flight, or only in a cache.
     private ulong? SettledVersionOf(int region)
     {
         ulong version = context.Live.Version(region);
-        return version <= context.Durable && !context.State.Missing.Contains(region) ? version : null;
+        bool isSettled = version <= context.Durable && context.Checksums.Sync.IsSynced(region);
+        return isSettled && !context.State.Missing.Contains(region) ? version : null;
     }
 
     private bool MayTake(int region, ulong version) =>
         context.StaysMissing(region) && !resync.IsCopying(region) &&
         resync.VersionAfterCopy(region, version) == version;
+
+    private bool MayRecord(int region, ulong version) =>
+        MayTake(region, version) && context.Checksums.Sync.IsSynced(region);
 
     private void Begin(Search search)
     {
@@ -139,7 +156,7 @@ internal sealed class ReplicaHoles(
                 context.SetVersion(region, version.Value);
             }
 
-            context.Image.TrustChecksums((int)first, (int)count);
+            context.Checksums.Doubts.Remove((int)first, (int)count);
             context.Log.AddToBatch(new RegionVersionRunEntry((uint)first, (uint)count, version.Value));
             context.Log.AddToBatch(new MissingRemoveEntry((uint)first, (uint)count));
         }

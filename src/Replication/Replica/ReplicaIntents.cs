@@ -16,11 +16,17 @@ internal sealed class ReplicaIntents
     {
         _context = context;
         _policy = new IntentPolicy(
-            context.State, region => context.Live.Version(region), context.Options.Intents);
+            context.State, region => context.Live.Version(region), context.Options.Intents)
+        {
+            MayBeCold = region => !IsHeld && context.Checksums.AreDurable(region),
+        };
     }
 
     /// <summary>Whether marks are wanted and there is no room: a flush and clearing are due.</summary>
     public bool IsCrowded => _policy.IsCrowded;
+
+    /// <summary>Whether nothing is cleared, because the image changes without an operation.</summary>
+    public bool IsHeld { get; set; }
 
     /// <summary>Regions with intents.</summary>
     public int HotRegions => _policy.HotRegions;

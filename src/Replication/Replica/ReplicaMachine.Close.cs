@@ -77,9 +77,11 @@ public sealed partial class ReplicaMachine
             SyncBeforeClose();
         }
 
-        if (_closeStage == CloseStage.Syncing && _flushes.Ended >= _closingSync)
+        if (_closeStage == CloseStage.Syncing && _flushes.Ended >= _closingSync && Checksums.IsIdle &&
+            !Checksums.Sync.HasWork)
         {
-            _closeStage = CloseStage.RecordingVersions;
+            Checksums.TryTrim();
+            _closeStage = State.Intents.Count == 0 ? CloseStage.Closed : CloseStage.RecordingVersions;
         }
 
         if (_closeStage == CloseStage.RecordingVersions)
@@ -91,20 +93,26 @@ public sealed partial class ReplicaMachine
     // Without intents, a reboot voids nothing. A replica that has failed cannot vouch for its image.
     private void SyncBeforeClose()
     {
-        if (State.Intents.Count == 0 || _context.IsFailed || State.Condition.HasFlag(ReplicaCondition.Failed))
+        if (_context.IsFailed || State.Condition.HasFlag(ReplicaCondition.Failed))
         {
             _closeStage = CloseStage.Closed;
             return;
         }
 
-        (_closeStage, _closingSync) = (CloseStage.Syncing, _flushes.Begun + 1);
-        _flushes.WantAnyway();
+        _closeStage = CloseStage.Syncing;
+        Checksums.Sync.Want();
+        if (State.Intents.Count > 0)
+        {
+            _closingSync = _flushes.Begun + 1;
+            _flushes.WantAnyway();
+        }
     }
 
     // D is A now. The ring has no entry for operations above it, which an earlier process may have left.
     private void RecordClose()
     {
-        BootEntry closed = State.Boot with { IsClosed = true };
+        BootEntry closed =
+            State.Boot with { IsClosed = true, HasStaleChecksums = Checksums.Doubts.Stale.Count > 0 };
         if (_context.Live.Progress().OutOfOrder.Count > 0)
         {
             _closeStage = CloseStage.Closed;

@@ -141,6 +141,7 @@ public sealed partial class ReplicaMachine
     private void FinishConfiguration()
     {
         _intents.Grow();
+        Checksums.Grow();
         AnswerConfiguration(AnswerStatus.Ok);
     }
 

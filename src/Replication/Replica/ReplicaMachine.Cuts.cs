@@ -31,7 +31,7 @@ public sealed partial class ReplicaMachine
 
         if (_cuts.IsDraining)
         {
-            _cuts.Step(isInStream: !_isDead && IsStarted && _sessions.Writer >= 0 && _resync.Count == 0);
+            _cuts.Step(isInStream: !_isDead && IsServed && _resync.Count == 0);
         }
     }
 }

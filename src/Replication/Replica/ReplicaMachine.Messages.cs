@@ -1,3 +1,4 @@
+using Ublk.Replication.Changes;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
@@ -117,10 +118,11 @@ public sealed partial class ReplicaMachine
         OpenSession open = peer.Opened;
         if (open.Role == SessionRole.Writer && _promises.IsFor(open.Epoch, open.Writer))
         {
-            if (!_context.LeavingHoles.IsEmpty)
+            if (!_context.LeavingHoles.IsEmpty || _copies.AreLate)
             {
-                // The writer would copy into regions that are whole by then, and have no intents.
-                End(peer.Session, CloseReason.Overloaded, "the replica's missing regions are changing");
+                // The writer would copy into regions that are whole by then, and have no intents; or it would
+                // copy from blocks that are about to change.
+                End(peer.Session, CloseReason.Overloaded, "the replica's regions are changing");
                 return;
             }
 
@@ -238,6 +240,8 @@ public sealed partial class ReplicaMachine
             case MessageKind.ChangedBlocks:
                 _resync.OnChanged(head.Read<ChangedBlocks>());
                 return null;
+            case MessageKind.Agreed:
+                return OnAgreed(head.Read<Agreed>());
             case MessageKind.ClaimEntries:
                 return _start.Stage == StartStage.None && _start.TryAdd(head.Read<ClaimEntries>())
                     ? null : "the list of missing regions is invalid or unexpected";
@@ -298,6 +302,18 @@ public sealed partial class ReplicaMachine
 
         _start.OnCommitted(heartbeat.Committed.Value);
         _promises.OnHeartbeat(session, heartbeat, IsStarted, _progress.Applied);
+        Checksums.TellDamage(session, heartbeat.Epoch);
+        return null;
+    }
+
+    private string? OnAgreed(in Agreed agreed)
+    {
+        if (agreed.Epoch.Value != _promises.Current.Epoch || agreed.Region >= State.Versions.Regions)
+        {
+            return "an agreement is of another epoch, or outside the volume";
+        }
+
+        Checksums.Agree((int)agreed.Region, new BlockSet(agreed.Lower, agreed.Upper));
         return null;
     }
 
@@ -315,7 +331,8 @@ public sealed partial class ReplicaMachine
     {
         if (chunk.Epoch.Value == _promises.Current.Epoch && _start.Stage == StartStage.None)
         {
-            return IsStarted ? _resync.Accept(session, chunk, payload)
+            // A replica that has started the epoch as reconciled has had no missing region to resync.
+            return IsStarted && !_start.IsReconciled ? _resync.Accept(session, chunk, payload)
                 : _copies.Accept(session, chunk, payload);
         }
 

@@ -1,3 +1,4 @@
+using Ublk.Replication.Checksums;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -37,16 +38,15 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
 
     /// <summary>Opens a loaded replica. It answers once its opening record is durable.</summary>
     /// <param name="live">Its live page; reinitialized here unless it is trusted.</param>
-    /// <param name="record">4096 bytes for the metadata record in flight.</param>
-    /// <param name="checksums">
-    /// Memory for checksum pages (<see cref="MemoryForChecksums"/>); empty without checksums.
-    /// </param>
+    /// <param name="scratch">Memory of <see cref="ScratchBytes"/>, for I/O in flight.</param>
+    /// <param name="cache">Its cached checksums; released here unless they are trusted.</param>
     /// <param name="now">The clock, in nanoseconds that also pass while the host sleeps.</param>
     public ReplicaMachine(
         ReplicaOptions options, OpenedReplica opened, LivePage<MappedLiveMemory> live, BootEntry boot,
-        in IoBuffer record, in IoBuffer checksums, IReplicaEffects effects, long now)
+        in IoBuffer scratch, IChecksumMemory cache, IReplicaEffects effects, long now)
     {
         _effects = effects;
+        IoBuffer record = scratch.Slice(0, MetadataRecord.Bytes);
         var log = new MetadataLog(opened.State, opened.Layout, opened.Position, record, this);
         _context = new ReplicaContext
         {
@@ -55,19 +55,11 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
         };
         bool isTrusted = opened.Trust == LivePageTrust.Trusted, isCopy = opened.IsCopy || State.Boot.IsCopy;
         RestoreLive(opened, live, boot, isTrusted);
-
-        // The image of a copy or of a failed replica may lack what D covers.
-        bool isDurable = !isCopy && !opened.HasFailed && !State.Condition.HasFlag(ReplicaCondition.Failed);
-        bool hasChecksums = opened.Superblock.Options.HasFlag(StoreOptions.Checksums);
-        ImageAccess image = hasChecksums
-            ? new ChecksumAccess(
-                effects, State, options.BlockBytes, checksums, options.MaxImageOperations,
-                isSynced: region => isDurable && _context.Live.Version(region) <= _context.Durable)
-            {
-                OnEnded = OnEnded,
-            }
-            : new PlainAccess(effects) { OnEnded = OnEnded };
-        _context.Image = _image = new OverlayAccess(_context, image) { OnEnded = OnEnded };
+        _context.Checksums = new ReplicaChecksums(
+            _context, opened, cache,
+            scratch.Slice(record.LengthBytes, ReplicaChecksums.ScratchBytes(options)),
+            OnEnded);
+        _context.Image = _image = new OverlayAccess(_context, Checksums);
         RestoreChanges(opened);
         _progress = new ReplicaProgress(_context, opened.Applied.Sequence);
         foreach (LiveOperation operation in opened.OutOfOrder)
@@ -96,23 +88,18 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
             IsMemoryIntact = (isTrusted || State.Boot.IsClosed) && !isCopy,
         };
         _changes = new ReplicaChanges(_context);
-        _start = new ReplicaStart(_context, _progress, _changes);
+        _start = new ReplicaStart(_context, _progress, _changes, _intents);
         _reads = new ReplicaReads(_context, _progress, order, firstRead);
-        _copies = new ReplicaCopies(_context, _intents);
+        _copies = new ReplicaCopies(_context, _intents, _flushes);
         _holes = new ReplicaHoles(_context, _flushes, _resync, IsInStream);
         _cuts = new ReplicaCuts(_context, _progress, _writes, _image);
         _lastWriteAt = now;
-        RecordOpening(opened, boot with { IsCopy = isCopy });
+        RecordOpening(opened, boot with { IsCopy = isCopy, HasLiveChecksums = true });
+        Checksums.Open(opened);
     }
 
     /// <summary>The durable state.</summary>
     public MetadataState State => _context.State;
-
-    /// <summary>Whether the replica keeps checksums and verifies reads against them.</summary>
-    public bool HasChecksums => _context.Image.HasChecksums;
-
-    /// <summary>The image with its checksums, for observers; null without checksums.</summary>
-    internal ChecksumAccess? Checksums => _image.Inner as ChecksumAccess;
 
     /// <summary>A: everything up to it is applied here.</summary>
     public ulong Applied => _progress.Applied;
@@ -140,17 +127,17 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
 
     /// <summary>Whether nothing is in flight.</summary>
     public bool IsIdle => _writes.Count == 0 && _copies.Count == 0 && !_flushes.IsBusy && _reads.IsIdle &&
-        _start.Stage == StartStage.None && _holes.IsIdle && _context.Log.IsIdle;
+        _start.Stage == StartStage.None && _holes.IsIdle && _context.Log.IsIdle && Checksums.IsIdle;
+
+    private bool IsServed => IsStarted && _sessions.Writer >= 0;
 
     /// <summary>Whether the epoch of the promise may write here.</summary>
     private bool IsStarted => _promises.Current.Epoch != 0 && _start.Stage == StartStage.None &&
         State.EpochStart.Epoch == _promises.Current.Epoch;
 
-    /// <summary>Memory that a replica with checksums needs, in bytes.</summary>
-    /// <param name="pages">Pages of checksums at once, each for 4 MiB of the volume: at least 4.</param>
-    public static int MemoryForChecksums(ReplicaOptions options, int pages) =>
-        ChecksumAccess.ScratchBytes(options.BlockBytes, options.MaxImageOperations) +
-        Math.Max(pages, ChecksumPages.MinPages) * ChecksumPages.PageBytes;
+    /// <summary>The memory that a replica needs for its own I/O, in bytes.</summary>
+    public static int ScratchBytes(ReplicaOptions options) =>
+        MetadataRecord.Bytes + ReplicaChecksums.ScratchBytes(options);
 
     /// <summary>
     /// Whether the image has the current bytes of a range; to be asked before a read and when it has ended.
@@ -172,8 +159,16 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     public void OnImageEnded(ulong io, int result, long now)
     {
         _context.Now = now;
-        _context.Image.Complete(io, result);
-        FailUnless(!_context.Image.HasFailed);
+        if (ReplicaContext.KindOf(io) is ReplicaIo.Sync or ReplicaIo.Start)
+        {
+            OnEnded(io, result);
+        }
+        else
+        {
+            Checksums.Complete(io, result);
+        }
+
+        FailUnless(!Checksums.HasFailed);
         Settle();
     }
 
@@ -194,6 +189,9 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
                 break;
             case ReplicaIo.Overlay:
                 _image.OnRead(ReplicaContext.ValueOf(io), result);
+                break;
+            case ReplicaIo.Stale:
+                Checksums.OnStaleRead(result, goesOn: IsServed);
                 break;
             case ReplicaIo.Copy:
                 FailUnless(_copies.OnImageEnded(slot, result));
@@ -258,6 +256,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
             _intents.Clear(_promises.Committed, isIdle, budget: isIdle && _context.Log.IsIdle ? 512 : 64);
         }
 
+        Checksums.OnTick(isIdle, IsServed);
         _intents.OnTick();
         _writes.TryForRoom();
         _image.OnTick();
@@ -296,6 +295,9 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
                 break;
             case ReplicaIo.Sync:
                 _flushes.OnDurable();
+                break;
+            case ReplicaIo.ChecksumSync:
+                Checksums.Sync.OnRecorded();
                 break;
             case ReplicaIo.Promise:
                 _promises.OnDurable(value);
@@ -377,6 +379,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
             if (_writes.IsCrowded)
             {
                 _flushes.Want(); // Only now: one sync lets many later rounds clear intents.
+                Checksums.Hurry();
             }
         }
 
@@ -397,8 +400,10 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
             _resync.Step();
         }
 
+        _copies.Step();
         _holes.Step();
         _reads.Step();
+        Checksums.Step();
         StepClose();
         MoveRingWhenPaused();
         _context.Log.Issue();

@@ -50,6 +50,9 @@ internal struct ReplicaOperation
     /// <summary>The bytes of a write.</summary>
     public IoBuffer Payload;
 
+    /// <summary>The checksums of its blocks; null unless it is a long write.</summary>
+    public uint[]? Checksums;
+
     /// <summary>Whether it has I/O in flight: on the image, or on the ring after a failure.</summary>
     public readonly bool IsWithImage =>
         Stage is OperationStage.None or OperationStage.Issued or OperationStage.Breaking;

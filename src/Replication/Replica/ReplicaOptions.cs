@@ -18,7 +18,7 @@ public sealed record ReplicaOptions
     /// </summary>
     public int MaxOperations { get; init; } = 4096;
 
-    /// <summary>Maximum of concurrent image operations on a replica with checksums; others wait.</summary>
+    /// <summary>Maximum of concurrent image operations, up to 512; others wait.</summary>
     public int MaxImageOperations { get; init; } = 256;
 
     /// <summary>Sessions at once; another one is refused.</summary>

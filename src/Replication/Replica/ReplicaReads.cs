@@ -1,4 +1,5 @@
 using Ublk.Replication.Changes;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.State;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -213,9 +214,16 @@ internal sealed class ReplicaReads
             _firstSlot + slot, RangeOrder.PlaceBehind(read.Position), read.Offset, read.Length);
         if (!mustWait)
         {
-            _context.Image.Read(
-                ReplicaContext.Name(ReplicaIo.Read, (ulong)slot), read.Offset, read.Buffer);
+            ReadNext(slot);
         }
+    }
+
+    private void ReadNext(int slot)
+    {
+        ref PeerRead read = ref _reads[slot];
+        _context.Checksums.Read(
+            ReplicaContext.Name(ReplicaIo.Read, (ulong)slot), read.Offset + read.Read, read.Buffer,
+            compares: read.Kind == MessageKind.Digests);
     }
 
     private bool TryRent(ref PeerRead read)
@@ -315,8 +323,7 @@ internal sealed class ReplicaReads
         }
 
         read.Buffer = read.Buffer.Slice(0, Math.Min(bytes.Length, read.Length - read.Read));
-        _context.Image.Read(
-            ReplicaContext.Name(ReplicaIo.Read, (ulong)slot), read.Offset + read.Read, read.Buffer);
+        ReadNext(slot);
         return false;
     }
 
@@ -324,7 +331,7 @@ internal sealed class ReplicaReads
     {
         for (int at = 0; at < lengthBytes; at += BlockChecksum.BlockBytes)
         {
-            if (_context.Image.IsBad(offsetBytes + at, out uint kept))
+            if (_context.Checksums.IsBad(offsetBytes + at, out uint kept))
             {
                 CorruptDigest.Write(digest, kept);
                 return true;
@@ -337,6 +344,13 @@ internal sealed class ReplicaReads
     private void AnswerDigests(in PeerRead read)
     {
         _context.Effects.Return(read.Buffer);
+        BlockSet unverified = _context.Checksums.Doubts.UnverifiedIn(ReplicaContext.RegionOf(read.Offset));
+        if (!unverified.IsEmpty)
+        {
+            _context.Effects.Send(
+                read.Session, new Unverified(read.Epoch, read.Id, unverified.Lower, unverified.Upper));
+        }
+
         _context.Effects.Send(read.Session, new Digests(
             read.Epoch, read.Id, AnswerStatus.Ok, Issued(read), read.Digests.LengthBytes), read.Digests);
     }

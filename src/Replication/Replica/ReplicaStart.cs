@@ -13,14 +13,17 @@ internal sealed class ReplicaStart
     private readonly ReplicaContext _context;
     private readonly ReplicaProgress _progress;
     private readonly ReplicaChanges _changes;
+    private readonly ReplicaIntents _intents;
     private readonly List<MissingRun> _missing = [];
     private readonly List<VersionRun> _stamps = [];
     private EpochStart _start;
     private ulong _committed;
 
     /// <summary>Starts with nothing in flight.</summary>
-    public ReplicaStart(ReplicaContext context, ReplicaProgress progress, ReplicaChanges changes)
+    public ReplicaStart(
+        ReplicaContext context, ReplicaProgress progress, ReplicaChanges changes, ReplicaIntents intents)
     {
+        _intents = intents;
         _changes = changes;
         _context = context;
         _progress = progress;
@@ -99,12 +102,7 @@ internal sealed class ReplicaStart
     {
         Stage = StartStage.Syncing;
         IsSyncing = true;
-        if (IsReconciled)
-        {
-            _context.Image.ExpectWhole();
-        }
-
-        _context.Image.Sync(ReplicaContext.Name(ReplicaIo.Start));
+        _context.Effects.SyncImage(ReplicaContext.Name(ReplicaIo.Start));
     }
 
     /// <summary>The image is synced: the record is appended, or waits for room in the ring.</summary>
@@ -126,7 +124,7 @@ internal sealed class ReplicaStart
         missing = isForgetting ? NewlyMissing(default) : missing;
         const int Fixed = 512;
         long bytes = Fixed + MissingBlock.BytesOf(missing) + 24L * _stamps.Count;
-        Stage = _context.Log.BeginBatch((int)bytes) == AppendResult.Queued
+        Stage = TryMarkReconciled() && _context.Log.BeginBatch((int)bytes) == AppendResult.Queued
             ? StartStage.Recording : StartStage.Waiting;
         if (Stage == StartStage.Waiting)
         {
@@ -184,6 +182,24 @@ internal sealed class ReplicaStart
         Session = -1;
         _missing.Clear();
         _stamps.Clear();
+    }
+
+    // The checksums of missing regions may be stale or not synced, so these regions become hot, not cold.
+    private bool TryMarkReconciled()
+    {
+        MissingMap missing = State.Missing;
+        int first = IsReconciled && _context.Checksums.IsKept ? missing.NextMissing(0) : missing.Regions;
+        for (; first < missing.Regions; first = missing.NextMissing(missing.EndOfRun(first)))
+        {
+            long start = (long)first * StoreFormat.RegionBytes;
+            long end = Math.Min(State.SizeBytes, (long)missing.EndOfRun(first) * StoreFormat.RegionBytes);
+            if (_intents.Mark(start, end - start, isForced: true).Step == IntentStep.Full)
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 
     // A replica that joins its last epoch again has that one in its history already.

@@ -1,4 +1,5 @@
 using Ublk.Replication.Changes;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -22,6 +23,7 @@ internal sealed partial class ReplicaWrites
     private readonly Queue<ulong> _marking = new();
     private readonly Queue<ulong> _crowded = new();
     private readonly ViewGate _views;
+    private readonly PayloadChecksums _checksums = new();
     private ReplicaOperation[] _operations = []; // Empty at rest: a node may have thousands of replicas.
     private int _held;
     private ulong _heldFrom;
@@ -89,6 +91,7 @@ internal sealed partial class ReplicaWrites
             _operations = [];
             _marking.TrimExcess();
             _crowded.TrimExcess();
+            _checksums.Trim();
         }
     }
 
@@ -105,7 +108,8 @@ internal sealed partial class ReplicaWrites
 
         ulong sequence = write.Sequence.Value;
         ulong highest = (Holds ? _heldFrom : _progress.Applied) + (ulong)_operations.Length;
-        string? refusal = _context.RefusalOf(write, payload, Next, highest);
+        uint crc = _checksums.Compute(write, payload, out uint[]? checksums);
+        string? refusal = _context.RefusalOf(write, crc, Next, highest);
         if (refusal is not null)
         {
             Release(write.Operation, payload);
@@ -137,6 +141,7 @@ internal sealed partial class ReplicaWrites
             Sequence = sequence,
             OffsetBytes = write.OffsetBytes,
             Payload = payload,
+            Checksums = checksums,
         };
         Count++;
         Stamp(operation);
@@ -278,6 +283,7 @@ internal sealed partial class ReplicaWrites
         Count--;
         IssuedCount--;
         _progress.Add(operation);
+        _checksums.Return(operation.Checksums);
         Release(operation.Operation, operation.Payload);
         Answer(operation.Sequence, operation.Status);
         _order.Remove(slot);
@@ -365,7 +371,7 @@ internal sealed partial class ReplicaWrites
         bool keepsSpace = (operation.Flags & MutationFlags.NoUnmap) != MutationFlags.None;
         if (operation.Operation == Mutation.Write)
         {
-            _context.Image.Write(io, operation.OffsetBytes, operation.Payload);
+            _context.Image.Write(io, operation.OffsetBytes, operation.Payload, operation.Checksums);
         }
         else
         {

@@ -55,8 +55,8 @@ public sealed record ClusterVolumeOptions
     /// <summary>Logical block in bytes.</summary>
     public required int BlockBytes { get; init; }
 
-    /// <summary>Whether replicas keep checksums.</summary>
-    public bool HasChecksums { get; init; }
+    /// <summary>Whether its physical block is 4 KiB even if its logical one is smaller.</summary>
+    public bool AnnouncesPages { get; init; }
 
     /// <summary>
     /// Gets an epoch for each attempt from the cluster metadata, above the argument and all earlier ones.

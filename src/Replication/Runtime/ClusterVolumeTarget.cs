@@ -23,7 +23,7 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
     private ClusterVolumeTarget(
         ClusterVolumeOptions options, ServedReplica? local, Loop loop, PayloadPool pool, TimeProvider time)
         : base(
-            loop, pool, local, LimitsOf(options.BlockBytes, options.HasChecksums, options.MaxRequests),
+            loop, pool, local, LimitsOf(options.BlockBytes, options.AnnouncesPages, options.MaxRequests),
             ReplicaMask.Places, options.Contention)
     {
         _options = options;
@@ -193,7 +193,6 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
             Network = _options.Contention.Network,
             Serving = Serving with
             {
-                ChecksLocalReads = _options.HasChecksums,
                 AcknowledgesDurable = _options.AcknowledgesDurable,
                 OnQuorumLoss = _options.OnQuorumLoss,
                 BacklogLimit = _options.Backlog is null ? 0 : Serving.SilenceLimit,

@@ -1,3 +1,4 @@
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Replica;
 using Ublk.Replication.Snapshots;
 using Ublk.Replication.State;
@@ -106,6 +107,20 @@ internal sealed class CutDriver : ICutEffects, IDisposable
             _ = read.TrySetResult(isRead);
         }));
         return read.Task;
+    }
+
+    /// <summary>Waits until the checksum file is up to date; false if the cut is dropped.</summary>
+    public Task<bool> SyncChecksumsAsync()
+    {
+        TaskCompletionSource<bool> synced = Wait();
+        _replica.OnCutEvent(() => _replica.Machine.WhenChecksumsAreSynced(
+            () =>
+            {
+                _ = _waiting.Remove(synced);
+                _ = synced.TrySetResult(true);
+            },
+            _replica.Loop.NowNs));
+        return synced.Task;
     }
 
     /// <summary>Gives the cut up, unless that has happened.</summary>

@@ -27,7 +27,7 @@ internal sealed class FileWatch : IDisposable
     private readonly StampedImage _image;
     private readonly ImageGuard _guard;
     private readonly MetadataState _state;
-    private readonly WatchedFile[] _files;
+    private WatchedFile[] _files;
     private readonly ReplicaLiveFile _live;
     private readonly long _mappedBytes;
     private readonly Lock _looking = new();
@@ -52,12 +52,12 @@ internal sealed class FileWatch : IDisposable
             files.Insert(0, new WatchedFile(path, sizeBytes => sizeBytes));
         }
 
-        if (opened.Superblock.Options.HasFlag(StoreOptions.Checksums))
+        _files = [.. files];
+        if (opened.KeepsChecksums)
         {
-            files.Add(new WatchedFile(ChecksumFile.PathOf(path), ChecksumFile.LengthOf));
+            AddChecksums();
         }
 
-        _files = [.. files];
         _all = s_filesystems.GetOrAdd(PathStatus.DeviceOf(path) ?? "", _ => new(StartThread)).Value;
 
         // The replica's own mapping ends when the volume grows.
@@ -80,6 +80,13 @@ internal sealed class FileWatch : IDisposable
             _all.Add(this);
             Monitor.Pulse(_all);
         }
+    }
+
+    /// <summary>Watches the checksum file too. Blocks.</summary>
+    public void AddChecksums()
+    {
+        using Lock.Scope held = _looking.EnterScope();
+        _files = [.. _files, new WatchedFile(ChecksumFile.PathOf(_image.Path), ChecksumFile.LengthOf)];
     }
 
     /// <summary>Looks at the paths now, and returns <see cref="Loss"/>. Blocks.</summary>

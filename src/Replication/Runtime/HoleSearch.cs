@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using Ublk.Replication.Replica;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Snapshots;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
@@ -7,7 +7,7 @@ using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Runtime;
 
-/// <summary>Tells an image's holes from its lost data. It blocks, so no loop may call it.</summary>
+/// <summary>Tells an image's holes from its lost data. It blocks.</summary>
 internal static class HoleSearch
 {
     private const int SumBytesPerRegion = StoreFormat.RegionBytes / BlockChecksum.BlockBytes * sizeof(uint);
@@ -55,8 +55,40 @@ internal static class HoleSearch
         return [.. DataRanges.Common(lost, holes)];
     }
 
-    private static bool NeedsData(ReadOnlySpan<byte> sums) =>
-        MemoryMarshal.Cast<byte, uint>(sums).ContainsAnyExcept(0u, BlockChecksum.Unknown);
+    /// <summary>Whether the current checksums of the whole blocks in a range allow zeros.</summary>
+    public static bool AllowZeros(
+        FileHandle checksums, ChecksumCache cache, long offsetBytes, long lengthBytes)
+    {
+        const int Block = BlockChecksum.BlockBytes, PerPage = ChecksumCache.BlocksPerPage;
+        Span<byte> stored = stackalloc byte[ChecksumFile.PageBytes];
+        long data = -1, end = (offsetBytes + lengthBytes) / Block;
+        for (long block = (offsetBytes + Block - 1) / Block; block < end; block += PerPage - block % PerPage)
+        {
+            int page = ChecksumCache.PageOf(block), frame = cache.Find(page), first = (int)(block % PerPage);
+            long offset = ChecksumFile.OffsetOf(page);
+            data = frame == ChecksumCache.None && data < offset ? checksums.NextData(offset) : data;
+            if (frame == ChecksumCache.None && data >= offset + stored.Length)
+            {
+                continue;
+            }
+
+            bool isRead = frame != ChecksumCache.None || checksums.ReadAt(stored, offset) == stored.Length;
+            ReadOnlySpan<uint> kept =
+                frame == ChecksumCache.None
+                    ? MemoryMarshal.Cast<byte, uint>(stored) : cache.ChecksumsIn(frame);
+            if (!isRead || NeedsData(kept.Slice(first, (int)Math.Min(PerPage - first, end - block))))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    private static bool NeedsData(ReadOnlySpan<byte> sums) => NeedsData(MemoryMarshal.Cast<byte, uint>(sums));
+
+    private static bool NeedsData(ReadOnlySpan<uint> sums) =>
+        sums.ContainsAnyExcept(0u, BlockChecksum.Unknown);
 
     private static RegionRuns HolesIn(FileHandle file, RegionRuns regions, long startBytes, long regionBytes)
     {
@@ -72,7 +104,6 @@ internal static class HoleSearch
     // A hole with the checksum of data is damage, which a copy must not turn into valid zeros.
     private static RegionRuns WithoutDamage(FileHandle checksums, RegionRuns holes)
     {
-        // This comes first, because reserved space counts as data once the kernel has read ahead into it.
         RegionRuns unwritten = HolesIn(checksums, holes, ChecksumFile.OffsetOf(0), SumBytesPerRegion);
         byte[] sums = new byte[SumBytesAtOnce];
         long start = 0, end = 0;

@@ -1,6 +1,6 @@
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Meters;
 using Ublk.Replication.Pacing;
-using Ublk.Replication.State;
 
 namespace Ublk.Replication.Runtime;
 
@@ -18,18 +18,10 @@ internal interface IReplicaHome
 
     /// <summary>A read of the host has ended.</summary>
     /// <param name="result">Bytes, or −errno.</param>
-    void OnHostReadEnded(ReplicaDriver driver, in ImageOperation read, int result);
+    void OnHostReadEnded(ReplicaDriver driver, in HostRead read, int result);
 
-    /// <summary>A block is corrupt.</summary>
-    /// <param name="offsetBytes">Start of the 4 KiB.</param>
-    void OnCorrupt(long offsetBytes);
-
-    /// <summary>A block matches its checksum.</summary>
-    /// <param name="offsetBytes">Start of the 4 KiB.</param>
-    void OnIntact(long offsetBytes);
-
-    /// <inheritdoc cref="CorruptBlocks.LeaveOut"/>
-    RegionRuns WithoutCorrupt(RegionRuns regions);
+    /// <summary>Another block is corrupt, or the last one is intact again.</summary>
+    void OnDamageChanged();
 
     /// <summary>A stopped replica has no more I/O in flight.</summary>
     void OnReplicaQuiet(ReplicaDriver driver);

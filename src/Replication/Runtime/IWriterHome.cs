@@ -6,6 +6,9 @@ namespace Ublk.Replication.Runtime;
 /// <summary>Callbacks from a writer. Called within its turn.</summary>
 internal interface IWriterHome
 {
+    /// <inheritdoc cref="VolumeTarget.VerifiesEveryRead"/>
+    bool VerifiesEveryRead { get; }
+
     /// <summary>The writer's stage has changed.</summary>
     void OnStage(PrimaryStage stage);
 
@@ -28,6 +31,9 @@ internal interface IWriterHome
 
     /// <summary>A scrub has found a difference.</summary>
     void OnDifference(in ScrubDifference difference);
+
+    /// <inheritdoc cref="IPrimaryEffects.Repaired"/>
+    void OnRepaired(in ScrubDifference difference);
 
     /// <summary>A scrub has ended.</summary>
     void OnScrubbed(ScrubReport report);

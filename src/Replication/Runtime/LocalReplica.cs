@@ -1,8 +1,8 @@
 using Ublk.Replication.Changes;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Meters;
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Replica;
-using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire;
@@ -16,6 +16,9 @@ namespace Ublk.Replication.Runtime;
 internal readonly record struct LocalReplicaSettings(DirectMode Direct, string LiveDirectory, Writer Self)
 {
     public IntentPolicyOptions Intents { get; init; } = new();
+
+    /// <inheritdoc cref="ReplicaServerOptions.MayUpgrade"/>
+    public Func<bool> MayUpgrade { get; init; } = () => true;
 }
 
 /// <summary>The owner of local replicas. Called within their turn.</summary>
@@ -63,11 +66,11 @@ internal sealed class LocalReplica : IReplicaHome
     private readonly VolumeMemory _memory;
     private readonly EventDispatcher _turn;
     private readonly IReplicaOwner _owner;
-    private readonly CorruptBlocks _corrupt = new();
     private readonly LoopTimer _closeTimer;
     private TaskCompletionSource? _closed;
     private int _failures;
     private ReplicaFault _fault;
+    private bool _wasDamaged;
 
     /// <summary>Creates it closed; <see cref="Attach"/> or <see cref="LookAfter"/> opens it.</summary>
     /// <param name="owner">Notified when it opens or closes.</param>
@@ -111,7 +114,7 @@ internal sealed class LocalReplica : IReplicaHome
     public ReplicaFault Fault => IsOpen && Driver!.Machine.LacksRoom ? ReplicaFault.NoSpace : _fault;
 
     /// <summary>Known corruption: what a writer has set, or else what reads found; null for none.</summary>
-    public string? Damage { get => field ?? _corrupt.Describe(); set; }
+    public string? Damage { get => field ?? Driver?.Machine.Checksums.Corrupt.Describe(); set; }
 
     public DiskImpairment? Impairment { get; set; }
 
@@ -183,14 +186,13 @@ internal sealed class LocalReplica : IReplicaHome
         try
         {
             MustReopen = false;
-            Damage = null;
-            _corrupt.Clear();
+            (Damage, _wasDamaged) = (null, false);
             Driver = new ReplicaDriver(files, new ReplicaOptions
             {
                 Volume = files.Identity.Volume,
                 BlockBytes = files.Opened.Superblock.LogicalBlockBytes,
                 FormerGrantsAreVoid = IsDead(files.Opened.State.Promise.Writer),
-                Intents = files.Checksums is null ? _settings.Intents : _settings.Intents.ForChecksums(),
+                Intents = _settings.Intents,
             }, _loop, _memory, _turn, this);
             files.Watch.Start(() => _loop.Post(OnFileLost));
         }
@@ -255,9 +257,8 @@ internal sealed class LocalReplica : IReplicaHome
     {
         if (IsOpen)
         {
-            long now = _loop.NowNs;
-            Driver!.Machine.OnTick(now);
-            Driver.TrimIfIdle(now);
+            Driver!.Machine.OnTick(_loop.NowNs);
+            Driver.TrimIfIdle();
             if (Driver.Files.Watch.Loss is { } loss)
             {
                 Lose(hasFailed: true, loss);
@@ -271,6 +272,10 @@ internal sealed class LocalReplica : IReplicaHome
                 string problem = Driver.IsLost || Problem is null
                     ? "writing to its disk failed" : Problem;
                 Lose(hasFailed: true, Driver.WithCause(problem));
+            }
+            else if (Driver.Upgrade.IsDue && _settings.MayUpgrade())
+            {
+                Driver.Upgrade.Begin();
             }
         }
         else if (IsClosed && !IsHeld && _loop.NowNs >= NextAttemptAt)
@@ -294,27 +299,19 @@ internal sealed class LocalReplica : IReplicaHome
     private bool IsDead(Writer writer) =>
         writer.Node == _settings.Self.Node && writer.Nonce != _settings.Self.Nonce;
 
-    void IReplicaHome.OnHostReadEnded(ReplicaDriver driver, in ImageOperation read, int result)
+    void IReplicaHome.OnHostReadEnded(ReplicaDriver driver, in HostRead read, int result)
     {
-        bool isCurrent = !driver.IsStopped && driver.Machine.IsCurrent(read.OffsetBytes, read.LengthBytes);
-        Reader?.OnHostReadEnded(
-            read.Name, (int)read.LengthBytes, isCurrent ? result : -Uring.Native.Errno.EIO);
+        int length = read.Buffer.LengthBytes;
+        bool isCurrent = !driver.IsStopped && driver.Machine.IsCurrent(read.OffsetBytes, length);
+        Reader?.OnHostReadEnded(read.Id, length, isCurrent ? result : -Uring.Native.Errno.EIO);
     }
 
-    void IReplicaHome.OnCorrupt(long offsetBytes)
+    void IReplicaHome.OnDamageChanged()
     {
-        if (_corrupt.Add(offsetBytes))
+        bool isDamaged = !Driver!.Machine.Checksums.Corrupt.IsEmpty;
+        if (isDamaged != _wasDamaged)
         {
-            _owner.OnDamageChanged(this);
-        }
-    }
-
-    RegionRuns IReplicaHome.WithoutCorrupt(RegionRuns regions) => _corrupt.LeaveOut(regions);
-
-    void IReplicaHome.OnIntact(long offsetBytes)
-    {
-        if (_corrupt.Remove(offsetBytes))
-        {
+            _wasDamaged = isDamaged;
             _owner.OnDamageChanged(this);
         }
     }
@@ -358,7 +355,8 @@ internal sealed class LocalReplica : IReplicaHome
             Exception? failed = null;
             try
             {
-                files = ReplicaFiles.Open(Image, settings.Direct, settings.LiveDirectory);
+                files =
+                    ReplicaFiles.Open(Image, settings.Direct, settings.LiveDirectory, settings.MayUpgrade());
             }
             catch (Exception failure) when (failure is not OutOfMemoryException)
             {

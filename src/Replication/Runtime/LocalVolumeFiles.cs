@@ -46,8 +46,8 @@ public sealed class LocalVolumeFiles : IDisposable
     /// <summary>One of those that are open; all agree on volume and blocks.</summary>
     public ReplicaFiles Any { get; private set; } = null!;
 
-    /// <summary>Whether the replicas keep checksums: all of them, or none.</summary>
-    public bool HasChecksums => Any.HasChecksums;
+    /// <summary>Whether the replicas were formatted with --checksums: all of them, or none.</summary>
+    public bool VerifiesEveryRead => Any.VerifiesEveryRead;
 
     /// <summary>The epoch to begin with: above every promise and every history.</summary>
     public Epoch FirstEpoch { get; internal set; }
@@ -112,11 +112,11 @@ public sealed class LocalVolumeFiles : IDisposable
                 $"blocks of {wanted.LogicalBlockBytes}";
         }
 
-        if (files.HasChecksums != Any.HasChecksums)
+        if (files.VerifiesEveryRead != Any.VerifiesEveryRead)
         {
-            (ReplicaFiles with, ReplicaFiles without) = files.HasChecksums ? (files, Any) : (Any, files);
-            return $"{with.Path} keeps checksums, and {without.Path} does not: all replicas of a volume " +
-                "do, or none. Format one of them as a replacement, with --checksums true or false: " +
+            (ReplicaFiles with, ReplicaFiles without) = files.VerifiesEveryRead ? (files, Any) : (Any, files);
+            return $"{with.Path} verifies every read, and {without.Path} does not: all replicas of a " +
+                "volume do, or none. Format one of them as a replacement, with --checksums true or false: " +
                 "qublk replica format --replacement --overwrite IMAGE";
         }
 

@@ -28,7 +28,7 @@ public sealed partial class MirrorTarget : VolumeTarget, IReplicaOwner
         _replicas = new LocalReplica[Links.Length];
         _isNewcomer = new bool[Links.Length];
         _members = found.Members();
-        HasChecksums = found.HasChecksums;
+        VerifiesEveryRead = found.VerifiesEveryRead;
         var settings = new LocalReplicaSettings(options.Direct, options.LiveDirectory, options.Writer);
         Turn.Begin();
         for (int place = 0; place < _replicas.Length; place++)
@@ -52,8 +52,9 @@ public sealed partial class MirrorTarget : VolumeTarget, IReplicaOwner
         Turn.End();
     }
 
-    /// <summary>Whether the replicas keep checksums, and reads are verified against them.</summary>
-    public bool HasChecksums { get; }
+    /// <summary>Whether an open replica has data that no scrub has given checksums yet.</summary>
+    public bool LacksChecksums =>
+        Array.Exists(_replicas, replica => replica.IsOpen && !replica.Driver!.Machine.Checksums.AreFilled);
 
     private ReplicaGroup Group => new(ReplicaMask.First(_replicas.Length), _found.Rule);
 
@@ -90,7 +91,7 @@ public sealed partial class MirrorTarget : VolumeTarget, IReplicaOwner
             Local = _local,
             SizeBytes = agreement.SizeBytes,
             BlockBytes = Limits.LogicalBlockBytes,
-            Serving = Serving with { ChecksLocalReads = HasChecksums },
+            Serving = Serving,
         };
         Begin(_found.NeedsAll ? attempt with { ClaimGraceNs = Forever } : attempt);
     }
@@ -99,7 +100,8 @@ public sealed partial class MirrorTarget : VolumeTarget, IReplicaOwner
     private static BlockLimits LimitsOf(LocalVolumeFiles files)
     {
         BlockLimits limits = LimitsOf(
-            files.Any.Opened.Superblock.LogicalBlockBytes, files.HasChecksums, files.Options.MaxRequests);
+            files.Any.Opened.Superblock.LogicalBlockBytes, files.VerifiesEveryRead,
+            files.Options.MaxRequests);
         BlockImage[] images = [.. files.Replicas.OfType<ReplicaFiles>().Select(replica => replica.Image)];
         int physical = Math.Max(limits.PhysicalBlockBytes, images.Max(image => image.PhysicalBlockBytes));
         bool canPunch = images.All(image => image.CanPunchHole);

@@ -123,9 +123,12 @@ internal sealed class PeerLink : IReplicaLink, ISessionHandler, ISessionMemory, 
     /// <inheritdoc/>
     public void Send<T>(in T message) where T : struct, IMessage<T>, allows ref struct
     {
-        _running!.Send(message);
-        _running.IsCorked = false;
-        FlushLater();
+        if (_running!.Understands(T.Kind))
+        {
+            _running!.Send(message);
+            _running.IsCorked = false;
+            FlushLater();
+        }
     }
 
     /// <inheritdoc/>

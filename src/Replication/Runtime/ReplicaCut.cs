@@ -1,4 +1,4 @@
-using Ublk.Replication.Replica;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Snapshots;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -132,6 +132,12 @@ public sealed partial class ReplicaCut : IFrozenImage
     // The holes are verified within some ranges, or for null everywhere.
     private async Task<IReadOnlyList<ByteRange>> ListDataAsync(List<ByteRange>? verified)
     {
+        Task<bool> synced = await OnLoopAsync(_driver.SyncChecksumsAsync).ConfigureAwait(false);
+        if (!await synced.ConfigureAwait(false))
+        {
+            throw Dropped();
+        }
+
         // In this order: a grain that has become a hole was saved before.
         List<ByteRange> data = await UseImageAsync(image =>
         {

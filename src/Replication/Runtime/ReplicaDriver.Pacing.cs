@@ -42,6 +42,7 @@ internal sealed partial class ReplicaDriver
                 break;
             case MessageKind.Heartbeat or MessageKind.RegionDone or MessageKind.Flush or MessageKind.Sync:
             case MessageKind.HolesRequest or MessageKind.ChangesRequest or MessageKind.ChangedBlocks:
+            case MessageKind.Agreed:
                 break; // These do not wait for a copy's reads and writes.
             default:
                 HurryCopies();

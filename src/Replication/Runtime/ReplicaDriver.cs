@@ -1,7 +1,6 @@
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Replica;
 using Ublk.Replication.State;
-using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
 using Ublk.Wire;
@@ -16,9 +15,6 @@ namespace Ublk.Replication.Runtime;
 /// </summary>
 internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwner, IDisposable
 {
-    /// <summary>Pages of checksums in memory: 4 MiB, for 4 GiB of the volume.</summary>
-    private const int ChecksumPagesAtOnce = 1024;
-
     private readonly ReplicaFiles _files;
     private readonly Loop _loop;
     private readonly VolumeMemory _memory;
@@ -26,10 +22,9 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     private readonly IReplicaHome _home;
     private readonly Dictionary<int, IReplicaSession> _sessions = [];
     private readonly PayloadHolder _payloads;
-    private readonly MemoryMapping _record = MemoryMapping.Allocate(MetadataRecord.Bytes);
+    private readonly MemoryMapping _scratch;
     private readonly ReplicaImage _image;
-    private readonly ReplicaImage? _checksums;
-    private readonly MemoryMapping? _checksumMemory;
+    private ReplicaImage? _checksums;
     private BlockFile<RecordEnding> _metadata;
     private int _metadataInFlight;
     private int _elsewhere;
@@ -57,26 +52,19 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         _copyTimer = new LoopTimer(StartDueCopies);
         _payloads = new PayloadHolder(memory);
         _metadata = OpenMetadata();
+        _scratch = MemoryMapping.Allocate(ReplicaMachine.ScratchBytes(options));
         try
         {
             _image = new ReplicaImage(files.Image, options.BlockBytes, loop, this);
-            IoBuffer checksums = default;
-            if (files.Checksums is { } file)
-            {
-                int bytes = ReplicaMachine.MemoryForChecksums(options, ChecksumPagesAtOnce);
-                _checksumMemory = MemoryMapping.Allocate(bytes);
-                checksums = _checksumMemory.Slice(0, bytes);
-                _checksums = new ReplicaImage(file, ChecksumFile.PageBytes, loop, this);
-            }
-
+            OpenChecksums();
             Machine = new ReplicaMachine(
                 options, files.Opened, files.Live.Page, files.Boot,
-                _record.Slice(0, MetadataRecord.Bytes), checksums, this, loop.NowNs);
+                _scratch.Slice(0, (int)_scratch.LengthBytes), files.Cache, this, loop.NowNs);
         }
         catch
         {
             _checksums?.Dispose();
-            _checksumMemory?.Dispose();
+            _scratch.Dispose();
             _image?.Dispose();
             _metadata.Dispose();
             throw;
@@ -123,7 +111,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         }
     }
 
-    /// <summary>Reads for the host, bypassing the machine; the caller has checked that it may.</summary>
+    /// <summary>Reads for the host without a message; the caller has checked that it may.</summary>
     /// <param name="buffer">The destination; may be a registered-only buffer.</param>
     public void ReadForHost(ulong read, long offsetBytes, in IoBuffer buffer)
     {
@@ -153,11 +141,18 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     /// </summary>
     /// <param name="work">The work; must not throw.</param>
     /// <param name="onEnd">Called on the loop's thread afterwards, even if the replica has stopped.</param>
+    /// <param name="isOfMany">
+    /// Whether all replicas do it at once, so that it waits its turn on the disk.
+    /// </param>
     /// <typeparam name="T">The result of the work.</typeparam>
-    public void WorkElsewhere<T>(Func<T> work, Action<T> onEnd)
+    public void WorkElsewhere<T>(Func<T> work, Action<T> onEnd, bool isOfMany = false)
     {
         _elsewhere++;
-        Background.Start("file operation of a replica", Task.Run(() =>
+        Background.Start(
+            "file operation of a replica",
+            isOfMany ? OpeningQueue.RunAsync(_files.Path, Run) : Task.Run(Run));
+
+        void Run()
         {
             T result = work();
             _ = _loop.Post(() =>
@@ -168,7 +163,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
                 TellIfQuiet();
                 _turn.End();
             });
-        }));
+        }
     }
 
     /// <summary>Ends all sessions, and stops once the machine has closed in order.</summary>
@@ -208,11 +203,11 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         {
             if (waiting.Action == ImageAction.HostRead)
             {
-                _hostReads--;
-                _home.OnHostReadEnded(this, waiting, -Errno.EIO);
+                EndHostRead(waiting.AsHostRead, -Errno.EIO);
             }
         }
 
+        Machine.Checksums.HostReads.FailWaiting();
         while (_checksums?.TryTakeWaiting(out _) == true)
         {
             // Dropped: the stopped machine needs no completions.
@@ -234,15 +229,13 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         _cuts.ForEach(cut => cut.Dispose());
         _image.Dispose();
         _checksums?.Dispose();
-        _checksumMemory?.Dispose();
         _metadata.Dispose();
-        _record.Dispose();
+        _scratch.Dispose();
     }
 
     void IReplicaImageOwner.OnImageOperationEnded(in ImageOperation operation, int result)
     {
         _turn.Begin();
-        _hasUsedDisk = true;
         if (operation.IsBackground)
         {
             _copies.OnEnded();
@@ -253,8 +246,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         NoteError(isUnaligned ? 0 : result);
         if (operation.Action == ImageAction.HostRead)
         {
-            _hostReads--;
-            _home.OnHostReadEnded(this, operation, result);
+            Machine.OnHostRead(operation.AsHostRead, _isHalted ? -Errno.EIO : result, _loop.RoundNs);
         }
         else if (!_isHalted)
         {
@@ -284,34 +276,18 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
     void IReplicaEffects.ReadImage(ulong io, long offsetBytes, in IoBuffer buffer) => StartOrHold(
         new ImageOperation(ImageAction.Read, io, offsetBytes, buffer.LengthBytes, buffer));
 
-    // Only a read ends the report of a corrupt block, even if it was discarded since.
     void IReplicaEffects.FindHoles(ulong search, RegionRuns regions) => WorkElsewhere(
         () => HoleSearch.Run(_files, regions),
         holes =>
         {
             if (!_isHalted)
             {
-                Machine.OnHolesFound(search, _home.WithoutCorrupt(holes), _loop.NowNs);
+                Machine.OnHolesFound(search, holes, _loop.NowNs);
             }
         });
 
     void IReplicaEffects.SyncImage(ulong io) =>
         _image.Start(new ImageOperation(ImageAction.Sync, io, 0, 0, default));
-
-    void IReplicaEffects.ReadChecksums(ulong io, int page, in IoBuffer buffer) =>
-        _checksums!.Start(new ImageOperation(
-            ImageAction.Read, io, ChecksumFile.OffsetOf(page), buffer.LengthBytes, buffer));
-
-    void IReplicaEffects.WriteChecksums(ulong io, int page, in IoBuffer buffer) =>
-        _checksums!.Start(new ImageOperation(
-            ImageAction.Write, io, ChecksumFile.OffsetOf(page), buffer.LengthBytes, buffer));
-
-    void IReplicaEffects.SyncChecksums(ulong io) =>
-        _checksums!.Start(new ImageOperation(ImageAction.Sync, io, 0, 0, default));
-
-    void IReplicaEffects.FoundCorrupt(long offsetBytes) => _home.OnCorrupt(offsetBytes);
-
-    void IReplicaEffects.FoundIntact(long offsetBytes) => _home.OnIntact(offsetBytes);
 
     bool IReplicaEffects.TryRent(int lengthBytes, out IoBuffer buffer)
     {

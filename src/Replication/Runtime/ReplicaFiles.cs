@@ -1,4 +1,5 @@
 using Ublk.Replication.Changes;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -26,6 +27,8 @@ public sealed class ReplicaFiles : IDisposable
         Metadata = metadata;
         Checksums = checksums;
         Live = live;
+        Cache = new ChecksumCacheFile(ReplicaFormat.CachePathOf(livePath));
+        ExtendedBytes = opened.State.SizeBytes;
         _livePath = livePath;
         Opened = opened;
         Boot = boot;
@@ -45,8 +48,8 @@ public sealed class ReplicaFiles : IDisposable
     /// <summary>The current boot id and backing device.</summary>
     public BootEntry Boot { get; }
 
-    /// <summary>Whether the replica keeps checksums.</summary>
-    public bool HasChecksums => Opened.Superblock.Options.HasFlag(StoreOptions.Checksums);
+    /// <summary>Whether it was formatted for a mirror that verifies every read.</summary>
+    public bool VerifiesEveryRead => Opened.Superblock.Options.HasFlag(StoreOptions.Checksums);
 
     /// <summary>The replica's identity.</summary>
     public ReplicaIdentity Identity => Opened.Superblock.Identity;
@@ -56,8 +59,13 @@ public sealed class ReplicaFiles : IDisposable
 
     internal BlockImage Metadata { get; private set; }
 
-    /// <summary>The checksums, through the page cache; null if the replica keeps none.</summary>
-    internal BlockImage? Checksums { get; }
+    /// <summary>The checksums, through the page cache; null until the replica keeps some.</summary>
+    internal BlockImage? Checksums { get; private set; }
+
+    internal ChecksumCacheFile Cache { get; }
+
+    /// <summary>The size for which its files are long enough; guarded by <see cref="Resizing"/>.</summary>
+    internal long ExtendedBytes { get; set; }
 
     internal ReplicaLiveFile Live { get; }
 
@@ -74,10 +82,12 @@ public sealed class ReplicaFiles : IDisposable
     /// <param name="liveDirectory">
     /// Directory for live pages, on a memory filesystem; created if needed.
     /// </param>
+    /// <param name="mayUpgrade">Whether release 0.5 need not be able to open it any more.</param>
     /// <exception cref="ReplicaStoreException">The message names the problem, file and remedy.</exception>
     /// <exception cref="BlockImageException">One of the files cannot be used.</exception>
     /// <exception cref="IOException">There is no room for the live page.</exception>
-    public static ReplicaFiles Open(string path, DirectMode direct, string liveDirectory)
+    public static ReplicaFiles Open(
+        string path, DirectMode direct, string liveDirectory, bool mayUpgrade = true)
     {
         string metadataPath = ReplicaFormat.MetadataPath(path);
         if (!File.Exists(metadataPath))
@@ -105,8 +115,9 @@ public sealed class ReplicaFiles : IDisposable
             Superblock? superblock = ReplicaStore.TryReadSuperblock(path);
             image = superblock is null ? image : Fitting(image, superblock.LogicalBlockBytes, direct);
             _ = image.WhileOpen(Xfs.LimitReservations);
-            checksums = superblock?.Options.HasFlag(StoreOptions.Checksums) == true
-                ? OpenChecksums(path) : null;
+
+            // Its lock waits for the I/O of a killed process, which may still read into the cache.
+            checksums = OpenChecksums(path);
             string livePath = superblock is null ? ""
                 : PointToLive(path, superblock.Identity.Incarnation, liveDirectory);
             BootEntry boot = SystemBoot.Of(path);
@@ -118,6 +129,13 @@ public sealed class ReplicaFiles : IDisposable
             stamped = new StampedImage(path, opened.Superblock.Identity.Incarnation, FileAccess.ReadWrite);
             var guard = new ImageGuard(stamped);
             opened = guard.Admit(opened, opened.Trusted(live)) with { Changes = SavedChanges.Load(path) };
+            opened = ReplicaStore.WithChecksums(path, opened, mayUpgrade);
+            if (opened.NewChecksums is not null || !opened.KeepsChecksums)
+            {
+                checksums?.Dispose();
+                checksums = opened.KeepsChecksums ? OpenChecksums(path) : null;
+            }
+
             return new ReplicaFiles(
                 path, image, metadata, checksums, live, livePath, opened, boot,
                 new FileWatch(stamped, guard, opened));
@@ -130,6 +148,30 @@ public sealed class ReplicaFiles : IDisposable
             metadata?.Dispose();
             image.Dispose();
             throw;
+        }
+    }
+
+    /// <summary>Gives an open replica a checksum file, unless it has one. Blocks.</summary>
+    /// <returns>The entry for its ring; null if the file cannot be made now.</returns>
+    internal ChecksumsEntry? AddChecksums()
+    {
+        using Lock.Scope held = Resizing.EnterScope();
+        if (Checksums is not null)
+        {
+            return new ChecksumsEntry(0, ChecksumsEntry.AllRegions);
+        }
+
+        try
+        {
+            ChecksumsEntry entry =
+                ChecksumFile.Replace(Path, Identity.Incarnation, former: null, ExtendedBytes);
+            Checksums = BlockImage.Open(ChecksumFile.PathOf(Path), readOnly: false, DirectMode.Off);
+            Watch.AddChecksums();
+            return entry;
+        }
+        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+        {
+            return null;
         }
     }
 
@@ -180,13 +222,13 @@ public sealed class ReplicaFiles : IDisposable
     {
         Watch.Dispose();
         Live.Dispose();
+        Cache.Dispose();
         Unwritten.Dispose();
         Checksums?.Dispose();
         Metadata.Dispose();
         Image.Dispose();
     }
 
-    // A missing file is reported when the replica is loaded.
     private static BlockImage? OpenChecksums(string image)
     {
         string path = ChecksumFile.PathOf(image);

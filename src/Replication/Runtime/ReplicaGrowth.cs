@@ -7,12 +7,11 @@ namespace Ublk.Replication.Runtime;
 
 /// <summary>The result of preparing a replica's files for growth.</summary>
 /// <param name="FormerBytes">The previous length of the image if it was extended; otherwise 0.</param>
-/// <param name="FormerChecksumBytes">Length of its checksums before, likewise.</param>
 /// <param name="Problem">The error message; null on success.</param>
-internal readonly record struct ReplicaRoom(long FormerBytes, long FormerChecksumBytes, string? Problem)
+internal readonly record struct ReplicaRoom(long FormerBytes, string? Problem)
 {
-    /// <summary>Whether a file was made longer.</summary>
-    public bool IsMade => FormerBytes > 0 || FormerChecksumBytes > 0;
+    /// <summary>Whether the image was made longer.</summary>
+    public bool IsMade => FormerBytes > 0;
 }
 
 /// <summary>Makes the files of a replica longer, for a volume that grows.</summary>
@@ -29,24 +28,24 @@ internal static class ReplicaGrowth
         BlockImage image = files.Image;
         if (files.Watch.LookAtPaths() is { } loss)
         {
-            return new ReplicaRoom(0, 0, loss);
+            return new ReplicaRoom(0, loss);
         }
 
-        long former = 0, formerChecksums = 0;
+        long former = 0;
         try
         {
             string metadata = ReplicaFormat.MetadataPath(files.Path);
             if (LongerRing.For(files.Superblock, sizeBytes) is { FileBytes: var bytes } &&
                 bytes > new DriveInfo(metadata).AvailableFreeSpace)
             {
-                return new ReplicaRoom(0, 0, $"no space for a new {metadata} of {ByteSize.Rounded(bytes)}");
+                return new ReplicaRoom(0, $"no space for a new {metadata} of {ByteSize.Rounded(bytes)}");
             }
 
             long length = image.RefreshSize();
             if (length < sizeBytes && image.IsBlockDevice)
             {
                 return new ReplicaRoom(
-                    0, 0, $"{image.Path} has only {ByteSize.Exact(length)}; make the device longer first");
+                    0, $"{image.Path} has only {ByteSize.Exact(length)}; make the device longer first");
             }
 
             if (length < sizeBytes)
@@ -56,24 +55,16 @@ internal static class ReplicaGrowth
                 _ = image.RefreshSize();
             }
 
-            int result = files.HasChecksums
-                ? ChecksumFile.MakeRoom(files.Path, sizeBytes, out formerChecksums) : 0;
-            if (result < 0)
-            {
-                return new ReplicaRoom(former, formerChecksums,
-                    $"no space for {ChecksumFile.PathOf(files.Path)}: {Errno.Describe(result)}");
-            }
-
             // Reserve the page's space now; it is remapped when the replica grows.
             string page = ReplicaFormat.LivePath(image.Path);
             using FileHandle live = FileHandle.Open(page, FileAccess.ReadWrite);
-            result = live.Reserve(0, LivePageLayout.BytesOf(MetadataState.RegionsOf(sizeBytes)));
-            return new ReplicaRoom(former, formerChecksums,
-                result < 0 ? $"no space for {page}: {Errno.Describe(result)}" : null);
+            int result = live.Reserve(0, LivePageLayout.BytesOf(MetadataState.RegionsOf(sizeBytes)));
+            return new ReplicaRoom(
+                former, result < 0 ? $"no space for {page}: {Errno.Describe(result)}" : null);
         }
         catch (IOException failure)
         {
-            return new ReplicaRoom(former, formerChecksums, failure.Message);
+            return new ReplicaRoom(former, failure.Message);
         }
     }
 
@@ -89,8 +80,7 @@ internal static class ReplicaGrowth
                 _ = files.Image.RefreshSize();
             }
 
-            return room.FormerChecksumBytes > 0
-                ? ChecksumFile.GiveBack(files.Path, room.FormerChecksumBytes) : 0;
+            return 0;
         }
         catch (Exception failure) when (failure is BlockImageException or SystemCallException)
         {
@@ -132,8 +122,10 @@ internal static class ReplicaGrowth
             }
 
             result = result < 0 ? result : file.Sync();
-            return result < 0 || !files.HasChecksums ? result
-                : ChecksumFile.Extend(files.Path, formerBytes, sizeBytes);
+            files.ExtendedBytes = sizeBytes;
+            return result < 0 || files.Checksums is null ? result
+                : files.Checksums.WhileOpen(
+                    checksums => ChecksumFile.Extend(checksums, formerBytes, sizeBytes));
         }
         catch (Exception failure) when (failure is BlockImageException or SystemCallException)
         {

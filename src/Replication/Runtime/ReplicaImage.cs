@@ -1,3 +1,4 @@
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Meters;
 using Ublk.Uring;
 using Ublk.Uring.Native;
@@ -46,6 +47,8 @@ internal enum ImageAction : byte
 internal readonly record struct ImageOperation(
     ImageAction Action, ulong Name, long OffsetBytes, long LengthBytes, IoBuffer Buffer)
 {
+    public HostRead AsHostRead => new(Name, OffsetBytes, Buffer);
+
     /// <summary>When it left the image's queue for the disk.</summary>
     public long BeganAt { get; init; }
 

@@ -71,9 +71,12 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
 
     void IReplicaSession.Answer<T>(in T message)
     {
-        TellOfPause(T.Kind);
-        Session.Send(message);
-        FlushLater();
+        if (Session.Understands(T.Kind))
+        {
+            TellOfPause(T.Kind);
+            Session.Send(message);
+            FlushLater();
+        }
     }
 
     void IReplicaSession.Answer<T>(in T message, in IoBuffer payload)

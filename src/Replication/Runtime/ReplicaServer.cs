@@ -30,6 +30,9 @@ public sealed record ReplicaServerOptions
     /// <summary>Bounds of the intents of each replica.</summary>
     public IntentPolicyOptions Intents { get; init; } = new();
 
+    /// <summary>Whether replicas may get files that release 0.5 refuses. Called on any thread.</summary>
+    public Func<bool> MayUpgrade { get; init; } = () => true;
+
     /// <summary>Buffer bytes per replica for incoming writes; at least one maximum payload.</summary>
     public long IncomingBytes { get; init; } = 16L << 20;
 
@@ -93,6 +96,7 @@ public sealed class ReplicaServer : ISessionHost
             _options.Direct, _options.LiveDirectory, new Writer(_options.Session.Node, _options.Nonce))
         {
             Intents = _options.Intents,
+            MayUpgrade = _options.MayUpgrade,
         };
         var replica = new ServedReplica(image, settings, _loop, _options.IncomingBytes, _ticks)
         {

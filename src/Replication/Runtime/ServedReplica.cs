@@ -85,6 +85,10 @@ public sealed class ServedReplica : IReplicaOwner
     /// <summary>Describes known data corruption; null for none.</summary>
     public string? Damage => Replica.Damage;
 
+    /// <summary>Whether a scrub has filled in its checksums; null while it is closed or keeps none.</summary>
+    public bool? HasAllChecksums =>
+        IsOpen && Replica.Driver!.Machine.Checksums is { IsKept: true } kept ? kept.AreFilled : null;
+
     /// <summary>Regions of 1 MiB that it misses; 0 while it is closed.</summary>
     public int MissingRegions => IsOpen ? Replica.Driver!.Machine.State.Missing.Count : 0;
 

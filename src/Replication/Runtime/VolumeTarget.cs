@@ -52,6 +52,12 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
     /// <summary>Called on the loop's thread when the stage or the damage of a replica changes.</summary>
     public Action? OnChanged { get; set; }
 
+    /// <summary>Called on the loop's thread when corrupt blocks were repaired without a scrub.</summary>
+    public Action<ScrubDifference>? OnRepaired { get; set; }
+
+    /// <summary>Whether even blocks that were just verified are read through memory. Any thread.</summary>
+    public bool VerifiesEveryRead { get; set; }
+
     /// <inheritdoc/>
     public BlockLimits Limits { get; }
 
@@ -200,6 +206,8 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
 
     void IWriterHome.OnDifference(in ScrubDifference difference) => _scrub.OnDifference(difference);
 
+    void IWriterHome.OnRepaired(in ScrubDifference difference) => OnRepaired?.Invoke(difference);
+
     void IWriterHome.OnScrubbed(ScrubReport report)
     {
         if (report is { IsBrokenOff: false, BlocksNotRepaired: 0, RegionsNotCompared: 0 })
@@ -217,9 +225,11 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
 
     /// <summary>The limits of a volume whose disks add none of their own.</summary>
     /// <param name="blockBytes">Its logical block in bytes.</param>
-    /// <param name="hasChecksums">Whether its replicas keep checksums.</param>
+    /// <param name="announcesPages">
+    /// Whether its physical block is 4 KiB. Writing less costs a read, but the geometry must not change.
+    /// </param>
     /// <param name="maxRequests">Maximum requests in flight.</param>
-    public static BlockLimits LimitsOf(int blockBytes, bool hasChecksums, int maxRequests)
+    public static BlockLimits LimitsOf(int blockBytes, bool announcesPages, int maxRequests)
     {
         const int PageBytes = 4096;
         const long MaxRangeBytes = 1L << 30;
@@ -227,9 +237,7 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
         return new BlockLimits
         {
             LogicalBlockBytes = blockBytes,
-
-            // Writing part of a checksummed page costs a read of the rest.
-            PhysicalBlockBytes = hasChecksums ? page : blockBytes,
+            PhysicalBlockBytes = announcesPages ? page : blockBytes,
             OptimalIoBytes = page,
             MemoryAlignBytes = MessageLimits.SectorBytes,
             MaxRequests = maxRequests,
@@ -238,9 +246,7 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
             DiscardGranularityBytes = page,
             MaxDiscardBytes = MaxRangeBytes,
             MaxWriteZeroesBytes = MaxRangeBytes,
-
-            // A read must pass through memory for its checksum to be verified.
-            ReadsIntoRegistered = !hasChecksums,
+            ReadsIntoRegistered = true,
         };
     }
 

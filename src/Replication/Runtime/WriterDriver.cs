@@ -249,7 +249,8 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         var found = BlockExtent.In(image, target, offsetBytes);
         long hole = Math.Min(found.LengthBytes, MaxHoleBytes);
         return !found.IsHole ? found : new BlockExtent(
-            hole, LocalDriver!.Files.Watch.HasLength() && volume.MayShowLocalImage(offsetBytes, hole, Now));
+            hole, LocalDriver!.Files.Watch.HasLength() && volume.MayShowLocalImage(offsetBytes, hole, Now) &&
+                LocalDriver.AllowsHole(offsetBytes, hole));
     }
 
     /// <summary>A replica has sent a message.</summary>
@@ -423,6 +424,10 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     bool IPrimaryEffects.CanReadLocally(long offsetBytes, long lengthBytes) =>
         LocalDriver?.Machine.IsCurrent(offsetBytes, lengthBytes) == true;
 
+    bool IPrimaryEffects.CanReadDirectly(long offsetBytes, in IoBuffer buffer) =>
+        (buffer.IsMemory || buffer.IsScattered || !_home.VerifiesEveryRead) &&
+        LocalDriver!.Machine.TryBeginHostRead(offsetBytes, buffer, _loop.RoundNs);
+
     void IPrimaryEffects.ReadLocally(ulong read, long offsetBytes, in IoBuffer buffer) =>
         _local!.Driver!.ReadForHost(read, offsetBytes, buffer);
 
@@ -442,6 +447,8 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         "cannot be read until they are written again");
 
     void IPrimaryEffects.Differs(in ScrubDifference difference) => _home.OnDifference(difference);
+
+    void IPrimaryEffects.Repaired(in ScrubDifference difference) => _home.OnRepaired(difference);
 
     void IPrimaryEffects.ScrubEnded(ScrubReport report) => _home.OnScrubbed(report);
 }

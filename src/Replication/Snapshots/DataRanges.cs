@@ -1,4 +1,4 @@
-using Ublk.Replication.Replica;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Store;
 using Ublk.Uring.Native;
 

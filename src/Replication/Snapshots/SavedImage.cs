@@ -1,5 +1,5 @@
 using Ublk.Replication.Changes;
-using Ublk.Replication.Replica;
+using Ublk.Replication.Checksums;
 using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Snapshots;

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
-using Ublk.Replication.Replica;
+using Ublk.Replication.Checksums;
 using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Snapshots;

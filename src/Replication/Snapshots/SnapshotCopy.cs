@@ -1,5 +1,5 @@
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Pacing;
-using Ublk.Replication.Replica;
 using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Snapshots;

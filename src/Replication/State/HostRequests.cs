@@ -39,6 +39,9 @@ internal struct HostRequest
     /// <summary>No source could read all of it: each is asked for pieces.</summary>
     public bool IsInPieces;
 
+    /// <summary>A direct read of the local image could not use or verify its buffer.</summary>
+    public bool NeedsMessage;
+
     /// <summary>The payload must be released here, because the operation was never sequenced.</summary>
     public bool OwnsPayload;
 

@@ -74,6 +74,9 @@ public interface IVolumeEffects
     /// <summary>Whether the local replica has the current bytes of a range.</summary>
     bool CanReadLocally(long offsetBytes, long lengthBytes);
 
+    /// <summary>Whether a read into this buffer can be verified, or need not be, without a message.</summary>
+    bool CanReadDirectly(long offsetBytes, in IoBuffer buffer);
+
     /// <summary>Reads from the local image; ends with <see cref="VolumeMachine.OnReadEnded"/>.</summary>
     /// <param name="read">The read's ID.</param>
     /// <param name="buffer">Where the bytes go.</param>
@@ -178,12 +181,6 @@ public sealed record VolumeOptions
 
     /// <summary>Longest time a request waits, in ticks of the machine's clock; 0 for no limit.</summary>
     public long RequestLimit { get; init; }
-
-    /// <summary>
-    /// Whether local reads are sent to the local replica like peer reads, through memory, so that it can
-    /// verify them against its checksums.
-    /// </summary>
-    public bool ChecksLocalReads { get; init; }
 
     /// <summary>Time between heartbeats, in ticks; at most a quarter of the lease.</summary>
     public long HeartbeatInterval { get; init; } = 500_000_000;

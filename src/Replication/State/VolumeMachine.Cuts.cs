@@ -7,7 +7,12 @@ public sealed partial class VolumeMachine
     /// The last sequence given out; null without a lease, as another writer may then have acknowledged more.
     /// </summary>
     public ulong? PositionAt(long now) =>
-        Stage == VolumeStage.Serving && now < _replicas.LeaseUntil ? Window.Next - 1 : null;
+        Stage == VolumeStage.Serving && now < _replicas.LeaseUntil && !IsUndecided ? Window.Next - 1 : null;
+
+    /// <summary>
+    /// Whether blocks may still change without a sequence, so that it has no position (rule 36).
+    /// </summary>
+    internal bool IsUndecided { get; set; }
 
     /// <summary>
     /// Gives out no sequence for a while, so that several volumes can be cut at one moment. The first event

@@ -48,8 +48,7 @@ public sealed partial class VolumeMachine
             Batching = new WriteBatching(options, _replicas, local, alarm, effects),
         };
         _reads = new VolumeReads(
-            _requests, _writes, _replicas, options.MaxRequests, reading, local, options.ChecksLocalReads,
-            effects);
+            _requests, _writes, _replicas, options.MaxRequests, reading, local, effects);
     }
 
     /// <summary>

@@ -19,18 +19,15 @@ internal sealed class VolumeReads
     private readonly Queue<ulong> _waiting;
     private readonly RangeIndex _reading;
     private readonly int _local;
-    private readonly bool _isChecked;
 
     /// <summary>No reads yet.</summary>
     /// <param name="writes">Knows which ranges are without their quorum.</param>
     /// <param name="capacity">Most requests at once.</param>
     /// <param name="local">Place of the local replica; −1 without one.</param>
-    /// <param name="isChecked">Whether the local replica is asked like a peer: it has checksums.</param>
     public VolumeReads(
         HostRequests requests, VolumeWrites writes, ReplicaTable replicas, int capacity, RangeIndex reading,
-        int local, bool isChecked, IVolumeEffects effects)
+        int local, IVolumeEffects effects)
     {
-        _isChecked = isChecked;
         _requests = requests;
         _writes = writes;
         _replicas = replicas;
@@ -80,7 +77,7 @@ internal sealed class VolumeReads
 
     /// <inheritdoc cref="VolumeMachine.MayShowLocalImage"/>
     public bool MayShowLocalImage(long offsetBytes, long lengthBytes, long now) =>
-        _local >= 0 && !_isChecked && _replicas.Knowing.Has(_local) && !_writes.IsLocalBehind &&
+        _local >= 0 && _replicas.Knowing.Has(_local) && !_writes.IsLocalBehind &&
         now < _replicas.LeaseUntil && !_writes.IsOpenIn(offsetBytes, lengthBytes) &&
         _replicas.IsSettled(offsetBytes, lengthBytes) && _effects.CanReadLocally(offsetBytes, lengthBytes);
 
@@ -169,6 +166,10 @@ internal sealed class VolumeReads
             request.HasBytes = request.ReadBytes == request.Request.LengthBytes;
             request.Tried = default;
         }
+        else if (status == BlockStatus.NeedsMemory)
+        {
+            request.NeedsMessage = true;
+        }
         else if (status != BlockStatus.Gone)
         {
             request.Tried = request.Tried.With(source); // One that is gone may come back.
@@ -194,7 +195,8 @@ internal sealed class VolumeReads
             !request.Tried.Has(_local) && !(_writes.IsLocalBehind && _writes.LacksRoom(_local)) &&
             _effects.CanReadLocally(read.OffsetBytes, read.LengthBytes);
         int source = isLocal ? _local : SourceFor(read, request.Tried);
-        bool isDirect = isLocal && !_isChecked && !_writes.IsLocalBehind;
+        bool isDirect = isLocal && !request.NeedsMessage && !_writes.IsLocalBehind &&
+            _effects.CanReadDirectly(read.OffsetBytes, read.Buffer);
         if (source >= 0 && !isDirect && !read.Buffer.IsMemory)
         {
             _requests.Answer(slot, BlockStatus.NeedsMemory); // A replica's reply needs a memory buffer.

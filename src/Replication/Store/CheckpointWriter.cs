@@ -144,7 +144,8 @@ internal sealed class CheckpointWriter(MetadataState state)
             Put(room, new LongestLeaseEntry(state.LongestLeaseMs)) &&
             Put(room, state.Boot) &&
             Put(room, state.Cursor) &&
-            Put(room, state.View);
+            Put(room, state.View) &&
+            (state.Checksums is not { } checksums || Put(room, checksums));
         if (!isPut)
         {
             throw new InvalidOperationException($"{room.Length} bytes are too few for a checkpoint");

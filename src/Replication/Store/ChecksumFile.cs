@@ -1,8 +1,6 @@
-using System.Buffers;
 using System.Buffers.Binary;
 using Ublk.Uring.Native;
 using Ublk.Wire;
-using Ublk.Wire.Blocks;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Replication.Store;
@@ -10,7 +8,8 @@ namespace Ublk.Replication.Store;
 /// <summary>
 /// The file of a replica's checksums, next to its image: a header, then pages of 4096 bytes. Page p has the
 /// checksums of the 1024 blocks of 4 KiB from 4 MiB × p on, 4 bytes each, little endian; the last page is
-/// whole, whatever the volume's size. The header is written at format and never again:
+/// whole, whatever the volume's size. Zeros have the checksum 0, so the file is as sparse as the image. Only
+/// the first sector of the header ever changes:
 /// <code>
 /// offset size
 ///   0  8  magic "UBLKSUM1"
@@ -20,11 +19,10 @@ namespace Ublk.Replication.Store;
 ///  16 16  incarnation of the replica
 ///  32  4  block, bytes (4096)
 ///  36  4  algorithm (1: CRC-32C, exclusive-or that of a block of zeros)
-///  40     zero
+///  40  8  generation (<see cref="ChecksumsEntry"/>)
+///  48     zero
 /// </code>
-/// All of its space is allocated when it is created or extended, so that a checksum write never runs out of
-/// space after the data write succeeded. On a copy-on-write filesystem that can still happen, and counts as a
-/// failed sync.
+/// Its methods that take a path block.
 /// </summary>
 public static class ChecksumFile
 {
@@ -34,6 +32,9 @@ public static class ChecksumFile
     /// <summary>Bytes of the volume whose checksums are in a page: 1024 blocks of 4 KiB.</summary>
     public const long VolumeBytesPerPage = PageBytes / sizeof(uint) * (long)BlockBytes;
 
+    /// <summary>The number under which the header counts among the pages.</summary>
+    public const int HeaderPage = -1;
+
     private const int BlockBytes = 4096;
     private const uint Algorithm = 1;
     private const ulong Magic = 0x314D_5553_4B4C_4255; // "UBLKSUM1", little endian
@@ -42,7 +43,7 @@ public static class ChecksumFile
     private const int IncarnationAt = 16;
     private const int BlockAt = 32;
     private const int AlgorithmAt = 36;
-    private const int FillBytes = 1 << 20;
+    private const int GenerationAt = 40;
     private const string UnfinishedEnding = ".new";
 
     /// <summary>Path of an image's checksum file.</summary>
@@ -57,7 +58,7 @@ public static class ChecksumFile
 
     /// <summary>Writes the header.</summary>
     /// <param name="header">Its 4096 bytes.</param>
-    public static void EncodeHeader(Span<byte> header, Incarnation incarnation)
+    public static void EncodeHeader(Span<byte> header, Incarnation incarnation, ulong generation)
     {
         header = header[..PageBytes];
         header.Clear();
@@ -66,32 +67,87 @@ public static class ChecksumFile
         BinaryPrimitives.WriteUInt128BigEndian(header[IncarnationAt..], incarnation.Value);
         BinaryPrimitives.WriteUInt32LittleEndian(header[BlockAt..], BlockBytes);
         BinaryPrimitives.WriteUInt32LittleEndian(header[AlgorithmAt..], Algorithm);
+        BinaryPrimitives.WriteUInt64LittleEndian(header[GenerationAt..], generation);
         BinaryPrimitives.WriteUInt32LittleEndian(header[CrcAt..], Crc32C.Compute(header));
     }
 
+    /// <summary>Why a header is not that of a replica's file; null if it is.</summary>
+    /// <param name="header">Its 4096 bytes, which are changed.</param>
+    /// <exception cref="ReplicaStoreException">It is of a later version.</exception>
+    public static string? ProblemOf(
+        string path, Span<byte> header, Incarnation incarnation, MetadataState state)
+    {
+        uint crc = BinaryPrimitives.ReadUInt32LittleEndian(header[CrcAt..]);
+        header.Slice(CrcAt, sizeof(uint)).Clear();
+        if (BinaryPrimitives.ReadUInt64LittleEndian(header) != Magic || crc != Crc32C.Compute(header))
+        {
+            return $"{path} has a damaged header";
+        }
+
+        if (BinaryPrimitives.ReadUInt16LittleEndian(header[VersionAt..]) > StoreFormat.Version ||
+            BinaryPrimitives.ReadUInt32LittleEndian(header[BlockAt..]) != BlockBytes ||
+            BinaryPrimitives.ReadUInt32LittleEndian(header[AlgorithmAt..]) != Algorithm)
+        {
+            throw new ReplicaStoreException(
+                ReplicaStoreError.Newer, $"{path} is from a later version of this program; use that version");
+        }
+
+        if (BinaryPrimitives.ReadUInt128BigEndian(header[IncarnationAt..]) != incarnation.Value)
+        {
+            return $"{path} belongs to another replica, or to another incarnation of this one";
+        }
+
+        ulong generation = BinaryPrimitives.ReadUInt64LittleEndian(header[GenerationAt..]);
+        return (state.Checksums ?? default).Describes(generation) ? null
+            : $"{path} is older or newer than the replica's other files";
+    }
+
+    /// <summary>Why the file does not have a replica's checksums; null if it has.</summary>
+    /// <exception cref="ReplicaStoreException">It is of a later version, or cannot be opened.</exception>
+    internal static string? ProblemOf(string image, Incarnation incarnation, MetadataState state)
+    {
+        string path = PathOf(image);
+        int opened = FileHandle.TryOpen(path, FileAccess.Read, OpenOptions.None, out FileHandle? file);
+        if (file is null)
+        {
+            return opened == -Errno.ENOENT ? $"{path} does not exist" : throw new ReplicaStoreException(
+                ReplicaStoreError.Damaged, $"{path} cannot be opened: {Errno.Describe(opened)}");
+        }
+
+        using FileHandle found = file;
+        Span<byte> header = stackalloc byte[PageBytes];
+        if (!new FileMetadataReader(found).TryRead(0, header))
+        {
+            return $"{path} has no header, or cannot be read";
+        }
+
+        // An interrupted growth leaves a longer file.
+        return ProblemOf(path, header, incarnation, state) ??
+            (new FileInfo(path).Length < LengthOf(state.SizeBytes) ? $"{path} was truncated" : null);
+    }
+
     /// <summary>
-    /// Creates the file durably under a temporary name, leaving an existing one unchanged. If there is no
-    /// space, nothing is left behind.
+    /// Creates a file of zeros durably under a temporary name, leaving an existing one unchanged. If there is
+    /// no space, nothing is left behind.
     /// </summary>
     /// <param name="image">Path of the image; the caller holds the exclusive lock of its metadata.</param>
-    /// <param name="isKnown">Whether every block of the image is known to be zeros.</param>
     /// <exception cref="ReplicaStoreException">There is no room, or it cannot be written.</exception>
-    internal static void Prepare(string image, Superblock superblock, bool isKnown)
+    internal static void Prepare(string image, Incarnation incarnation, long sizeBytes, ulong generation)
     {
         string path = PathOf(image) + UnfinishedEnding;
         try
         {
+            UnixFileMode mode = File.GetUnixFileMode(ReplicaFormat.MetadataPath(image));
             using FileStream made = new(
                 path, FileMode.Create, FileAccess.ReadWrite, FileShare.None, bufferSize: 0);
-            long length = LengthOf(superblock.SizeBytes);
+            File.SetUnixFileMode(made.SafeFileHandle, mode);
             using FileHandle file = FileHandle.Open(path, FileAccess.ReadWrite);
-            int reserved = file.Reserve(0, length);
-            StoreFiles.ThrowIfNoSpace(path, length, reserved);
             byte[] header = new byte[PageBytes];
-            EncodeHeader(header, superblock.Identity.Incarnation);
-            int result = Write(file, header, 0);
-            result = result < 0 ? result : Fill(file, PageBytes, length, isKnown, isAllocated: reserved == 0);
-            StoreFiles.ThrowIfNoSpace(path, length, result < 0 ? result : file.Sync());
+            EncodeHeader(header, incarnation, generation);
+            int result = file.WriteAt(header, 0);
+            result = result < 0 ? result : file.Truncate(LengthOf(sizeBytes));
+            result = result < 0 ? result : file.Sync();
+            StoreFiles.ThrowIfNoSpace(path, PageBytes, result);
         }
         catch (Exception failure) when (failure is IOException or SystemCallException)
         {
@@ -101,7 +157,7 @@ public static class ChecksumFile
         }
     }
 
-    /// <summary>Renames the prepared file durably. No valid replica exists at this point.</summary>
+    /// <summary>Renames the prepared file durably.</summary>
     internal static void Install(string image)
     {
         string path = PathOf(image);
@@ -109,166 +165,48 @@ public static class ChecksumFile
         StoreFiles.SyncDirectoryOf(path);
     }
 
-    /// <summary>Removes an earlier replica's checksum file, including an unfinished one.</summary>
-    /// <param name="image">Path of the image; it is a replica without checksums.</param>
-    internal static void Remove(string image)
+    /// <summary>Gives a replica an empty file, in which the checksums of all its data are unknown.</summary>
+    /// <returns>The entry that makes it the replica's.</returns>
+    /// <exception cref="ReplicaStoreException">There is no room, or it cannot be written.</exception>
+    internal static ChecksumsEntry Replace(
+        string image, Incarnation incarnation, ChecksumsEntry? former, long sizeBytes)
     {
-        File.Delete(PathOf(image));
-        File.Delete(PathOf(image) + UnfinishedEnding);
+        var entry = ChecksumsEntry.Replacing(former);
+        Prepare(image, incarnation, sizeBytes, entry.Generation);
+        Install(image);
+        return entry;
     }
 
-    /// <summary>Checks that the checksum file is valid and belongs to the replica.</summary>
-    /// <param name="sizeBytes">Size of its volume; an interrupted growth leaves a longer file.</param>
-    /// <exception cref="ReplicaStoreException">Gives the problem and the remedy.</exception>
-    internal static void Verify(string image, Incarnation incarnation, long sizeBytes)
+    /// <summary>
+    /// Removes an image's checksums durably, if it has any, because it is written without them.
+    /// </summary>
+    public static void Remove(string image)
     {
-        string path = PathOf(image);
-        ReplicaStoreException Unusable(ReplicaStoreError error, string what) =>
-            ReplicaStoreException.NeedsFormat(
-                error, $"{path} {what}: {StoreFiles.Unusable}", StoreFiles.FormatAsReplacement(image));
-        ReplicaStoreException Wrong(ReplicaStoreError error, string what) => new(error, $"{path} {what}");
-        int opened = FileHandle.TryOpen(path, FileAccess.Read, OpenOptions.None, out FileHandle? file);
-        using FileHandle found = file ?? throw (opened == -Errno.ENOENT
-            ? Unusable(ReplicaStoreError.Damaged, "does not exist, but the replica keeps checksums")
-            : Wrong(ReplicaStoreError.Damaged, $"cannot be opened: {Errno.Describe(opened)}"));
-        Span<byte> header = stackalloc byte[PageBytes];
-        bool isRead = new FileMetadataReader(found).TryRead(0, header);
-        if (!isRead || BinaryPrimitives.ReadUInt64LittleEndian(header) != Magic)
+        if (new FileInfo(image).LinkTarget is not null && File.ResolveLinkTarget(image, true) is { } real)
         {
-            throw Unusable(ReplicaStoreError.Damaged, "has no checksum file header, or cannot be read");
+            Remove(real.FullName);
         }
 
-        uint crc = BinaryPrimitives.ReadUInt32LittleEndian(header[CrcAt..]);
-        header.Slice(CrcAt, sizeof(uint)).Clear();
-        if (crc != Crc32C.Compute(header))
+        File.Delete(PathOf(image) + UnfinishedEnding);
+        if (File.Exists(PathOf(image)))
         {
-            throw Unusable(ReplicaStoreError.Damaged, "has a damaged header");
-        }
-
-        if (BinaryPrimitives.ReadUInt16LittleEndian(header[VersionAt..]) > StoreFormat.Version ||
-            BinaryPrimitives.ReadUInt32LittleEndian(header[BlockAt..]) != BlockBytes ||
-            BinaryPrimitives.ReadUInt32LittleEndian(header[AlgorithmAt..]) != Algorithm)
-        {
-            throw Wrong(ReplicaStoreError.Newer, "is from a later version of this program; use that version");
-        }
-
-        if (BinaryPrimitives.ReadUInt128BigEndian(header[IncarnationAt..]) != incarnation.Value)
-        {
-            throw Unusable(ReplicaStoreError.WrongReplica,
-                "belongs to another replica, or to another incarnation of this one");
-        }
-
-        long length = new FileInfo(path).Length;
-        if (length < LengthOf(sizeBytes) || length % PageBytes != 0)
-        {
-            throw ReplicaStoreException.NeedsFormat(ReplicaStoreError.WrongSize,
-                $"{path} has {ByteSize.Exact(length)}, but needs {ByteSize.Exact(LengthOf(sizeBytes))}: " +
-                "it was truncated", StoreFiles.Replace(image));
+            File.Delete(PathOf(image));
+            StoreFiles.SyncDirectoryOf(PathOf(image));
         }
     }
 
     /// <summary>
-    /// Extends the file durably for a growing volume: after the image was extended with zeros, before the
-    /// ring has the new size. A blocking call. Pages in use are not touched.
+    /// Extends the file durably with zeros for a growing volume: after the image was extended, before the
+    /// ring has the new size. Pages in use are not touched.
     /// </summary>
-    /// <returns>0, or −errno; on failure nothing has changed.</returns>
-    internal static int Extend(string image, long beforeBytes, long sizeBytes)
-    {
-        string path = PathOf(image);
-        int result = FileHandle.TryOpen(path, FileAccess.ReadWrite, OpenOptions.None, out FileHandle? file);
-        if (file is null)
-        {
-            return result;
-        }
-
-        using FileHandle extended = file;
-        long first = LengthOf(beforeBytes), length = LengthOf(sizeBytes);
-        if (length == first)
-        {
-            return 0;
-        }
-
-        result = extended.Reserve(first, length - first);
-        result = result is 0 or -Errno.EOPNOTSUPP
-            ? Fill(extended, first, length, isKnown: true, isAllocated: result == 0) : result;
-        result = result < 0 ? result : extended.Sync();
-        if (result < 0)
-        {
-            _ = extended.Truncate(first); // A longer file would do no harm; the space may be needed.
-        }
-
-        return result;
-    }
-
-    /// <summary>Allocates any additional space that a larger volume needs. A blocking call.</summary>
-    /// <param name="sizeBytes">New size of the volume.</param>
-    /// <param name="formerBytes">The file's previous length if it was extended; otherwise 0.</param>
     /// <returns>0, or −errno.</returns>
-    internal static int MakeRoom(string image, long sizeBytes, out long formerBytes)
+    internal static int Extend(FileHandle file, long beforeBytes, long sizeBytes)
     {
-        string path = PathOf(image);
-        long former = new FileInfo(path).Length, length = LengthOf(sizeBytes);
-        formerBytes = length > former ? former : 0;
-        if (formerBytes == 0)
-        {
-            return 0;
-        }
-
-        using FileHandle file = FileHandle.Open(path, FileAccess.ReadWrite);
-        int result = file.Reserve(former, length - former);
-        return result == -Errno.EOPNOTSUPP ? file.Truncate(length) : result;
-    }
-
-    /// <summary>Frees that space if the volume does not grow after all. A blocking call.</summary>
-    /// <param name="formerBytes">Length of the file before.</param>
-    /// <returns>0, or −errno.</returns>
-    internal static int GiveBack(string image, long formerBytes)
-    {
-        using FileHandle file = FileHandle.Open(PathOf(image), FileAccess.ReadWrite);
-        return file.Truncate(formerBytes);
+        int result = file.Truncate(LengthOf(beforeBytes));
+        result = result < 0 ? result : file.Truncate(LengthOf(sizeBytes));
+        return result < 0 ? result : file.Sync();
     }
 
     private static int PagesOf(long sizeBytes) =>
         checked((int)((sizeBytes + VolumeBytesPerPage - 1) / VolumeBytesPerPage));
-
-    // A block of zeros has checksum 0; all bits set means unknown. Allocated space that already reads as
-    // zeros is left as it is, except at the start: a small file is cheaper to write at once.
-    private static int Fill(FileHandle file, long from, long end, bool isKnown, bool isAllocated)
-    {
-        using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(FillBytes);
-        Span<byte> bytes = lent.Memory.Span[..(int)Math.Min(FillBytes, end - from)];
-        bytes.Fill(isKnown ? (byte)0 : byte.MaxValue);
-        for (long at = from; at < end; at += bytes.Length)
-        {
-            if (isKnown && isAllocated && at > FillBytes && file.IsHole(at, bytes.Length))
-            {
-                continue;
-            }
-
-            int result = Write(file, bytes[..(int)Math.Min(bytes.Length, end - at)], at);
-            if (result < 0)
-            {
-                return result;
-            }
-        }
-
-        return 0;
-    }
-
-    private static int Write(FileHandle file, ReadOnlySpan<byte> bytes, long offset)
-    {
-        int done = 0;
-        while (done < bytes.Length)
-        {
-            int result = file.WriteAt(bytes[done..], offset + done);
-            if (result <= 0)
-            {
-                return result < 0 ? result : -Errno.EIO;
-            }
-
-            done += result;
-        }
-
-        return 0;
-    }
 }

@@ -69,6 +69,7 @@ internal static class EntryCheck
         MetadataEntryType.Boot => default(BootEntry).EncodedBytes,
         MetadataEntryType.ResyncCursor => default(ResyncCursorEntry).EncodedBytes,
         MetadataEntryType.View => default(ViewEntry).EncodedBytes,
+        MetadataEntryType.Checksums => default(ChecksumsEntry).EncodedBytes,
         MetadataEntryType.IntentAdd or MetadataEntryType.IntentClear or
             MetadataEntryType.MissingRemove => RangeEntry.Bytes,
         MetadataEntryType.IntentMap =>

@@ -26,13 +26,6 @@ public sealed record IntentPolicyOptions
 
     /// <summary>A region of a busy volume stays hot for once to twice this long after a write.</summary>
     public int KeptPeriods { get; init; } = 30;
-
-    /// <summary>
-    /// Keeps as little hot as possible. After a process crash all hot data is read and compared, or its
-    /// checksums would be unknown: 1 GiB per replica takes half a second.
-    /// </summary>
-    public IntentPolicyOptions ForChecksums() =>
-        this with { MaxHotGrains = Math.Min(MaxHotGrains, 16 * 1024), AreaRegions = 1, KeptPeriods = 0 };
 }
 
 /// <summary>What a write has to do about intents before it may be issued.</summary>
@@ -106,6 +99,9 @@ public sealed class IntentPolicy
             _marked.Add(first, count);
         }
     }
+
+    /// <summary>Whether a region's checksums allow it to be cold.</summary>
+    public Predicate<int> MayBeCold { get; init; } = _ => true;
 
     /// <summary>Grains with durable or queued intents.</summary>
     public int HotGrains => _marked.Count;
@@ -220,7 +216,7 @@ public sealed class IntentPolicy
             ulong version = _versionOf(hot.Region);
             (int first, int count) = _marked.OfRegion(hot.Region);
             bool isCold = isIdle || version == hot.Version;
-            if (version <= bound && isCold && !IsBeingMarked(first, count))
+            if (version <= bound && isCold && !IsBeingMarked(first, count) && MayBeCold(hot.Region))
             {
                 clearing = new IntentClearing(hot.Region, first, count, version);
                 return true;

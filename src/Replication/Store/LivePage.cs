@@ -56,6 +56,8 @@ public readonly record struct LiveOperation(
 ///     88  8  progress area in use, 0 or 1
 ///     96  8  highest sequence known to be durable here and on W replicas; 0 from programs up to 0.3
 ///    104  8  mounting of the image's filesystem; 0 if unknown, all ones after its disk was seen failing
+///    112  8  1 if the cache of checksums has memory
+///    120  8  1 if no checksum is stale
 ///   4096     progress area 0
 /// 204800     progress area 1
 /// 405504 8n  version of each region
@@ -126,6 +128,24 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
     {
         get => _memory.Load(LivePageLayout.MountingAt);
         set => _memory.Store(LivePageLayout.MountingAt, value);
+    }
+
+    /// <summary>
+    /// Whether there is a cache of checksums, which may have changes that their file lacks.
+    /// </summary>
+    public bool HasCachedChecksums
+    {
+        get => _memory.Load(LivePageLayout.CachedChecksumsAt) != 0;
+        set => _memory.Store(LivePageLayout.CachedChecksumsAt, value ? 1ul : 0);
+    }
+
+    /// <summary>
+    /// Whether that cache and the file have the checksums of all blocks that are not in flight.
+    /// </summary>
+    public bool HasExactChecksums
+    {
+        get => _memory.Load(LivePageLayout.ExactChecksumsAt) != 0;
+        set => _memory.Store(LivePageLayout.ExactChecksumsAt, value ? 1ul : 0);
     }
 
     /// <summary>A, and the epoch of its history.</summary>
@@ -201,6 +221,7 @@ public sealed class LivePage<TMemory> where TMemory : struct, ILiveMemory
         LastRecord = lastRecord;
         Condition = state.Condition;
         Clearable = 0;
+        HasExactChecksums = false;
         BeginHistory(applied);
         int hot = -1;
         for (int region = 0; region < state.Versions.Regions; region++)
@@ -358,6 +379,8 @@ public static class LivePageLayout
     internal const long AreaAt = 88;
     internal const long ClearableAt = 96;
     internal const long MountingAt = 104;
+    internal const long CachedChecksumsAt = 112;
+    internal const long ExactChecksumsAt = 120;
     internal const long FirstAreaAt = 4096;
     internal const long SecondAreaAt = FirstAreaAt + AreaBytes;
     internal const long VersionsAt = SecondAreaAt + AreaBytes;

@@ -29,6 +29,8 @@ public enum MetadataEntryType : ushort
     ResyncCursor = 11,
     /// <summary><see cref="ViewEntry"/>.</summary>
     View = 12,
+    /// <summary><see cref="ChecksumsEntry"/>.</summary>
+    Checksums = 13,
     /// <summary><see cref="IntentAddEntry"/>.</summary>
     IntentAdd = 16,
     /// <summary><see cref="IntentClearEntry"/>.</summary>

@@ -74,6 +74,9 @@ public sealed class MetadataState
     /// <summary>The newest view; ignored unless its epoch is that of the history.</summary>
     public ViewEntry View { get; private set; }
 
+    /// <summary>The state of the checksum file; null while release 0.5 can still open the replica.</summary>
+    public ChecksumsEntry? Checksums { get; private set; }
+
     /// <summary>I: grains that may hold bytes newer than D, or not yet known durable on W.</summary>
     public GrainMap Intents { get; }
 
@@ -180,6 +183,9 @@ public sealed class MetadataState
                 break;
             case MetadataEntryType.View:
                 View = ViewEntry.Decode(entry);
+                break;
+            case MetadataEntryType.Checksums:
+                Checksums = ChecksumsEntry.Decode(entry);
                 break;
             default:
                 break; // Chain markers do not affect the state.

@@ -46,6 +46,14 @@ public sealed record ReplicaFormatOptions
     /// <summary>Optional features.</summary>
     public StoreOptions Options { get; init; }
 
+    /// <summary>
+    /// Whether release 0.5 must be able to open it, so that only its options give it checksums.
+    /// </summary>
+    public bool IsForPreviousRelease { get; init; }
+
+    /// <summary>Whether it gets a checksum file.</summary>
+    internal bool KeepsChecksums => !IsForPreviousRelease || Options.HasFlag(StoreOptions.Checksums);
+
     /// <summary>The claim of an imported image; its sequence becomes the version of all regions.</summary>
     public HistoryPoint ImportedAs { get; init; } = new(1, 1);
 
@@ -73,6 +81,10 @@ public static class ReplicaFormat
     /// <summary>Path of the live page of an image.</summary>
     public static string LivePath(string image) => image + StoreFormat.LiveEnding;
 
+    /// <summary>Path of the cached checksums that belong to the file of a live page.</summary>
+    public static string CachePathOf(string livePage) =>
+        Path.ChangeExtension(livePage, StoreFormat.CacheEnding);
+
     /// <summary>Formats a replica.</summary>
     /// <param name="image">Path of the image: a regular file or a block device.</param>
     /// <returns>Its superblock.</returns>
@@ -86,22 +98,16 @@ public static class ReplicaFormat
         bool isImageMade = PrepareImage(image, options);
         using FileStream file = Reserved(image, isImageMade, superblock, options, out bool isAllocated);
         MetadataFile.Erase(file, superblock, isAllocated);
-        bool hasChecksums = options.Options.HasFlag(StoreOptions.Checksums);
-        if (hasChecksums)
+        if (options.KeepsChecksums)
         {
             ChecksumFile.Install(image);
         }
 
-        options.CloneOf?.CloneTo(image, hasChecksums ? ChecksumFile.PathOf(image) : null);
-        _ = MetadataFile.Write(file, superblock, FirstStateOf(options));
+        options.CloneOf?.CloneTo(image, options.KeepsChecksums ? ChecksumFile.PathOf(image) : null);
+        _ = MetadataFile.Write(file, superblock, FirstStateOf(options, isImageMade));
 
         // The live page of an earlier replica of this image is obsolete.
         File.Delete(LivePath(image));
-        if (!hasChecksums)
-        {
-            ChecksumFile.Remove(image);
-        }
-
         StoreFiles.SyncDirectoryOf(path);
         return superblock;
     }
@@ -119,9 +125,10 @@ public static class ReplicaFormat
         string live = LivePath(image);
 
         // A disk from another host may name a directory that this one lacks.
-        if (new FileInfo(live).LinkTarget is { } page && File.Exists(page))
+        if (new FileInfo(live).LinkTarget is { } page && Directory.Exists(Path.GetDirectoryName(page)))
         {
             File.Delete(page);
+            File.Delete(CachePathOf(page));
         }
 
         File.Delete(live);
@@ -241,9 +248,9 @@ public static class ReplicaFormat
         {
             file = Opened(path);
             isAllocated = MetadataFile.TryReserve(path, lengthBytes);
-            if (options.Options.HasFlag(StoreOptions.Checksums))
+            if (options.KeepsChecksums)
             {
-                ChecksumFile.Prepare(image, superblock, isKnown: isImageMade);
+                ChecksumFile.Prepare(image, options.Identity.Incarnation, options.SizeBytes, generation: 0);
             }
 
             file.SetLength(lengthBytes);
@@ -282,9 +289,14 @@ public static class ReplicaFormat
         }
     }
 
-    private static MetadataState FirstStateOf(ReplicaFormatOptions options)
+    private static MetadataState FirstStateOf(ReplicaFormatOptions options, bool isImageMade)
     {
         var state = new MetadataState(options.SizeBytes);
+        if (!options.IsForPreviousRelease)
+        {
+            Fold(state, new ChecksumsEntry(0, isImageMade ? ChecksumsEntry.AllRegions : 0));
+        }
+
         uint regions = (uint)state.Versions.Regions;
         if (options.Content == ImageContent.Imported || options.CloneOf is not null)
         {

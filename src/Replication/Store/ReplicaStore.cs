@@ -44,6 +44,13 @@ public sealed record OpenedReplica
     /// <summary>Problems to report that do not prevent using the replica.</summary>
     public required IReadOnlyList<StoreFinding> Findings { get; init; }
 
+    /// <summary>The entry for an empty checksum file that has replaced an unusable one; else null.</summary>
+    public ChecksumsEntry? NewChecksums { get; init; }
+
+    /// <summary>Whether it has a checksum file, or must have one.</summary>
+    public bool KeepsChecksums =>
+        (NewChecksums ?? State.Checksums) is not null || Superblock.Options.HasFlag(StoreOptions.Checksums);
+
     /// <summary>The ring's layout.</summary>
     public RingLayout Layout => Superblock.Layout;
 
@@ -118,6 +125,28 @@ public static class ReplicaStore
         }
 
         return opened;
+    }
+
+    /// <summary>
+    /// Makes sure that a loaded replica has a usable checksum file if it needs one. Checksums that are gone,
+    /// or are of another time, become unknown.
+    /// </summary>
+    /// <param name="mayUpgrade">Whether release 0.5 need not be able to open it any more.</param>
+    /// <exception cref="ReplicaStoreException">Gives the problem and the remedy.</exception>
+    public static OpenedReplica WithChecksums(string image, OpenedReplica opened, bool mayUpgrade)
+    {
+        Incarnation incarnation = opened.Superblock.Identity.Incarnation;
+        if (!opened.KeepsChecksums ||
+            ChecksumFile.ProblemOf(image, incarnation, opened.State) is not { } problem)
+        {
+            return opened;
+        }
+
+        (ChecksumsEntry? former, long sizeBytes) = (opened.State.Checksums, opened.State.SizeBytes);
+        return mayUpgrade || former is not null
+            ? opened with { NewChecksums = ChecksumFile.Replace(image, incarnation, former, sizeBytes) }
+            : throw ReplicaStoreException.NeedsFormat(ReplicaStoreError.Damaged,
+                $"{problem}: {StoreFiles.Unusable}", StoreFiles.FormatAsReplacement(image));
     }
 
     /// <summary>Takes the image that is there now for the one that the metadata describes.</summary>
@@ -225,11 +254,6 @@ public static class ReplicaStore
         LiveProgress progress = live?.Page.Progress() ?? new LiveProgress(default, []);
         (LiveProgress claim, bool mustBeVoided) = ClaimOf(state, trust, progress);
         findings.AddRange(recovery.Findings);
-        if (superblock.Options.HasFlag(StoreOptions.Checksums))
-        {
-            ChecksumFile.Verify(image, incarnation, state.SizeBytes);
-        }
-
         return new OpenedReplica
         {
             Superblock = superblock,

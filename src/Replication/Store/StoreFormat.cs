@@ -77,6 +77,9 @@ public static class StoreFormat
     /// <summary>Suffix added to the image's name for the live page.</summary>
     public const string LiveEnding = ".qlive";
 
+    /// <summary>Ending of the file of cached checksums, beside the live page.</summary>
+    public const string CacheEnding = ".qcache";
+
     /// <summary>Ending of the file of changed blocks.</summary>
     public const string ChangesEnding = ".qchanges";
 

@@ -20,7 +20,7 @@ public enum StoreOptions : uint
 {
     /// <summary>None.</summary>
     None = 0,
-    /// <summary>A checksum is kept for every 4 KiB of the image.</summary>
+    /// <summary>It has had checksums since its format, and a mirror verifies every read of it.</summary>
     Checksums = 1,
 }
 

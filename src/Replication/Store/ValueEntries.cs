@@ -274,7 +274,8 @@ public readonly record struct SizeEntry(long Bytes) : IMetadataEntry
 /// another boot id and intents pending, the replica is voided.
 /// <code>
 ///  0  2  type 10;  2  2  length 32
-///  4  4  1 closed in order, 2 a copy; programs up to 0.4 ignore this field, and write zero
+///  4  4  1 closed in order, 2 a copy, 4 live checksums, 8 stale checksums; programs ignore the flags
+///        that they do not know, and write zero there
 ///  8 16  boot id
 /// 24  8  instance of the backing device
 /// </code>
@@ -282,7 +283,7 @@ public readonly record struct SizeEntry(long Bytes) : IMetadataEntry
 /// <param name="Backing">Number that changes when the image's backing device changes.</param>
 public readonly record struct BootEntry(Guid Boot, ulong Backing) : IMetadataEntry
 {
-    private const uint ClosedFlag = 1, CopyFlag = 2;
+    private const uint ClosedFlag = 1, CopyFlag = 2, LiveFlag = 4, StaleFlag = 8;
 
     /// <summary>The mounting of the image's filesystem; 0 if unknown. Only the live page stores it.</summary>
     public ulong Mounting { get; init; }
@@ -296,6 +297,14 @@ public readonly record struct BootEntry(Guid Boot, ulong Backing) : IMetadataEnt
     /// <summary>Whether the replica's files are copies that no writer has compared with others yet.</summary>
     public bool IsCopy { get; init; }
 
+    /// <summary>
+    /// Whether the program that has opened it keeps the live page's word on checksums true.
+    /// </summary>
+    public bool HasLiveChecksums { get; init; }
+
+    /// <summary>Whether it was closed with checksums that an earlier power loss had left in doubt.</summary>
+    public bool HasStaleChecksums { get; init; }
+
     /// <inheritdoc/>
     public EntryRoom Room => EntryRoom.Reserved;
 
@@ -305,7 +314,9 @@ public readonly record struct BootEntry(Guid Boot, ulong Backing) : IMetadataEnt
     /// <inheritdoc/>
     public void Encode(Span<byte> bytes)
     {
-        bytes.PutHead(MetadataEntryType.Boot, (IsClosed ? ClosedFlag : 0) | (IsCopy ? CopyFlag : 0));
+        uint flags = (IsClosed ? ClosedFlag : 0) | (IsCopy ? CopyFlag : 0) |
+            (HasLiveChecksums ? LiveFlag : 0) | (HasStaleChecksums ? StaleFlag : 0);
+        bytes.PutHead(MetadataEntryType.Boot, flags);
         bytes.PutId(8, Boot);
         bytes.PutU64(24, Backing);
     }
@@ -314,6 +325,8 @@ public readonly record struct BootEntry(Guid Boot, ulong Backing) : IMetadataEnt
     {
         IsClosed = (bytes.U32(4) & ClosedFlag) != 0,
         IsCopy = (bytes.U32(4) & CopyFlag) != 0,
+        HasLiveChecksums = (bytes.U32(4) & LiveFlag) != 0,
+        HasStaleChecksums = (bytes.U32(4) & StaleFlag) != 0,
     };
 }
 

@@ -94,7 +94,7 @@ public sealed class FileHandle : SafeHandleZeroOrMinusOneIsInvalid
 
     /// <summary>Reads at an offset into a scatter list; returns bytes or −errno, may be short.</summary>
     internal int ScatterAt(in IoBuffer list, long offsetBytes) =>
-        Libc.Result((int)Libc.PReadVectors(Fd, list.Address, list.PartCount, offsetBytes));
+        Libc.Result((int)Libc.PReadVectors(Fd, list.Address, list.Parts, offsetBytes));
 
     /// <summary>Writes at an offset from memory; returns bytes or −errno, may be short.</summary>
     public unsafe int WriteAt(ReadOnlySpan<byte> source, long offsetBytes)

@@ -47,6 +47,9 @@ public static class MessageFields
             case MessageKind.Holes: Put<Holes, TSink>(head, ref fields); break;
             case MessageKind.ChangesRequest: Put<ChangesRequest, TSink>(head, ref fields); break;
             case MessageKind.ChangedBlocks: Put<ChangedBlocks, TSink>(head, ref fields); break;
+            case MessageKind.Unverified: Put<Unverified, TSink>(head, ref fields); break;
+            case MessageKind.Agreed: Put<Agreed, TSink>(head, ref fields); break;
+            case MessageKind.Damaged: Put<Damaged, TSink>(head, ref fields); break;
             case MessageKind.Configure: Put<Configure, TSink>(head, ref fields); break;
             case MessageKind.Configured: Put<Configured, TSink>(head, ref fields); break;
             default: throw new InvalidOperationException($"{head.Kind} has no fields");

@@ -18,7 +18,7 @@ public static class ProtocolVersion
         SessionFeatures.Relay;
 
     /// <summary>All features that this program offers.</summary>
-    public static SessionFeatures Features => RequiredFeatures;
+    public static SessionFeatures Features => RequiredFeatures | SessionFeatures.Checksums;
 }
 
 /// <summary>The first field of every message. Numbers are grouped by tens and never used again.</summary>
@@ -109,4 +109,11 @@ public enum MessageKind : byte
     Configure = 60,
     /// <summary><see cref="Messages.Configured"/></summary>
     Configured = 61,
+
+    /// <summary><see cref="Messages.Unverified"/></summary>
+    Unverified = 70,
+    /// <summary><see cref="Messages.Agreed"/></summary>
+    Agreed = 71,
+    /// <summary><see cref="Messages.Damaged"/></summary>
+    Damaged = 72,
 }

@@ -84,6 +84,9 @@ public sealed class MessageParser
             case MessageKind.Holes: Read<Holes>(ref fields, count); break;
             case MessageKind.ChangesRequest: Read<ChangesRequest>(ref fields, count); break;
             case MessageKind.ChangedBlocks: Read<ChangedBlocks>(ref fields, count); break;
+            case MessageKind.Unverified: Read<Unverified>(ref fields, count); break;
+            case MessageKind.Agreed: Read<Agreed>(ref fields, count); break;
+            case MessageKind.Damaged: Read<Damaged>(ref fields, count); break;
             case MessageKind.Heartbeat: Read<Heartbeat>(ref fields, count); break;
             case MessageKind.Grant: Read<Grant>(ref fields, count); break;
             case MessageKind.Release: Read<Release>(ref fields, count); break;

@@ -127,7 +127,7 @@ public enum ClaimList : byte
 }
 
 /// <summary>
-/// The features that a side offers in its handshake. A node refuses a peer that lacks one of these seven.
+/// The features that a side offers in its handshake. A node refuses a peer that lacks one of the first seven.
 /// </summary>
 [Flags]
 public enum SessionFeatures : ulong
@@ -153,6 +153,10 @@ public enum SessionFeatures : ulong
     Changes = 32,
     /// <summary>The replica understands <see cref="Messages.Relay"/> and <see cref="WriteHead"/>.</summary>
     Relay = 64,
+    /// <summary>
+    /// Both sides understand <see cref="Unverified"/>, <see cref="Agreed"/> and <see cref="Damaged"/>.
+    /// </summary>
+    Checksums = 128,
     /// <summary>
     /// The first three features. Callers compile this value in, so it cannot grow;
     /// <see cref="ProtocolVersion.Features"/> also has the later ones.

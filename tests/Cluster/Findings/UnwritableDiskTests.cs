@@ -22,10 +22,10 @@ public sealed class UnwritableDiskTests
             Assert.Matches("gamma .* disk unwritable", (await alpha.DoAsync("node", "list")).Output);
             Assert.Equal(["alpha", "beta"], await CreateAsync(alpha, "a", replicas: 2));
             (await alpha.AskAsync("volume", "create", "x", "--size", "8M"))
-                .Refused(Failure, "gamma", "takes no new files", "Read-only");
+                .Refused(Failure, "gamma", "takes no new replicas", "Read-only");
             (await alpha.AskAsync("volume", "create", "x", "--size", "8M", "--node", "gamma"))
                 .Refused(Failure, "node gamma cannot create replica 1 of volume x", "Read-only");
-            await gamma.UntilLoggedAsync("the disk of node gamma takes no new files");
+            await gamma.UntilLoggedAsync("the disk of node gamma gets no new replicas");
 
             // A lack of inodes shows only when a file is created.
             await MendAsync(alpha, disk);

@@ -8,6 +8,8 @@ namespace Ublk.Tests.Cluster.Judge;
 internal sealed record JudgeFault(
     string Name, int Weight, int Nodes, Harm Harm, Func<Step, TestNode, Task> StrikeAsync)
 {
+    public const string Rot = "has rot in the volume's image";
+
     public static JudgeFault[] All { get; } =
     [
         new("is killed", 4, 1, Harm.None, (_, node) => node.KillAsync()),
@@ -25,6 +27,7 @@ internal sealed record JudgeFault(
         OfImage("made anew", "size=$(stat -c %s \"$1\") && rm \"$1\" && truncate -s $size \"$1\""),
         OfImage("emptied", "truncate -s 0 \"$1\""),
         OfImage("swapped", "cp -a \"$2\" \"$1.new\" && mv \"$1.new\" \"$1\""),
+        new(Rot, 4, 1, Harm.Image, RotAsync),
     ];
 
     /// <summary>
@@ -83,6 +86,20 @@ internal sealed record JudgeFault(
                     "sh", "-c", script, "sh", image, other);
             }
         });
+
+    // A job may remove the image meanwhile.
+    private static async Task RotAsync(Step step, TestNode node)
+    {
+        const int Places = 16, Within = 8 << 20;
+        foreach (string image in step.Volume?.ImagesOn(node) ?? [])
+        {
+            step.Volume!.MayHaveRot = true;
+            _ = await Qublk.ProgramAsync(
+                new Dictionary<string, string>(StringComparer.Ordinal), "sh", "-c",
+                $"for at in $(shuf -i 0-{Within - 3} -n {Places}); do printf rot | " +
+                "dd of=\"$1\" bs=1 seek=$at conv=notrunc,nocreat,fsync; done", "sh", image);
+        }
+    }
 
     private static JudgeFault OfNetwork(Fault fault, int weight, int nodes) => new(
         $"is {fault.Name}", weight, nodes, Harm.None, (step, node) =>

@@ -28,6 +28,9 @@ internal sealed class JudgedVolume(JudgedCluster cluster, string name, VolumeMod
     /// <summary>The nodes that had a replica when they lost power or files, since the last audit.</summary>
     public Dictionary<TestNode, Harm> Harmed { get; } = [];
 
+    /// <summary>Whether an image has rotted since the last clean scrub, perhaps where nobody reads.</summary>
+    public bool MayHaveRot { get; set; }
+
     /// <summary>The snapshots that a command has confirmed.</summary>
     public List<JudgedSnapshot> Snapshots { get; } = [];
 

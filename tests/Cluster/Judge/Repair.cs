@@ -345,6 +345,12 @@ internal sealed class Repair(JudgedCluster cluster)
 
             cluster.Accuse($"Volume {volume.Name}", volume.Model.Check(bytes));
             cluster.ThrowIfAccused();
+            if (volume.MayHaveRot)
+            {
+                TestNode host = cluster.Node(view.Attachment!.Node);
+                volume.MayHaveRot = (await cluster.RunAsync(host, "volume", "scrub", volume.Name)).Code != 0;
+                return false;
+            }
 
             // A resize that has failed may have made an image longer.
             string? problem = view.Replicas.Where(replica => !volume.Read(replica).AsSpan().StartsWith(bytes))

@@ -56,7 +56,7 @@ public sealed class AlertTests
             await ServeAsync(Alpha, "pair", ["--node", "alpha", "--node", "gamma"]);
             await Alpha.DoAsync(["volume", "create", "idle", "--size", "16M", .. s_voters]);
             await prometheus.UntilAnyAsync("count(job:qublk_volume_finding:max{severity='ok'}) == 5");
-            await prometheus.UntilNoneAsync("ALERTS{alertname!='QublkScrubOverdue'}");
+            await prometheus.UntilNoneAsync("ALERTS");
 
             await TimePassesAsync();
             await AHookFailsAsync();
@@ -118,16 +118,10 @@ public sealed class AlertTests
     {
         await CauseAsync(
             () => Alpha.DoAsync("drill", "run", "metadata-restore"), ("QublkDrillOverdue", "job='qublk'"));
-        await FiresAsync("QublkScrubOverdue", "volume='web'");
-        await _prometheus.UntilNoneAsync("ALERTS{volume='idle'}");
-
-        // A scrub ends the alert, and it begins anew when that scrub is old.
         await Wait.UntilAsync(
             async () => (await Alpha.AskAsync("volume", "scrub", "web")).Code == 0, () => "no clean scrub");
-        await _prometheus.UntilAnyAsync(
-            "ALERTS_FOR_STATE{alertname='QublkScrubOverdue'} > on (volume) " +
-            $"{TestPrometheus.OverdueSeconds - 1} + " +
-            "(max by (volume) (qublk_scrub_last_success_timestamp_seconds{volume='web'}) > 0)");
+        await FiresAsync("QublkScrubOverdue", "volume='web'");
+        await _prometheus.UntilNoneAsync("ALERTS{volume='idle'}");
     }
 
     private async Task AHookFailsAsync()

@@ -11,7 +11,7 @@ namespace Ublk.Tests.Cluster.Monitoring;
 internal sealed class TestPrometheus : IAsyncDisposable
 {
     /// <summary>After how long a scrub or a drill is overdue here.</summary>
-    public const int OverdueSeconds = 3;
+    private const int OverdueSeconds = 3;
 
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("ublk-prometheus-");
     private readonly HttpClient _api = new(new SocketsHttpHandler { UseProxy = false });

@@ -12,7 +12,7 @@ namespace Ublk.Tests.Cluster.Safeguards;
 public sealed class DamageTests
 {
     [Fact]
-    public Task NoReplicaLeavesWhileNobodyKnowsWhichIsRight() => OnDisksAsync(2, "ext4", async cluster =>
+    public Task NoReplicaLeavesWhileNobodyKnowsWhichIsRight() => WithoutChecksumsAsync(2, async cluster =>
     {
         TestNode alpha = cluster.Alpha;
         byte[] bytes = await alpha.ServeFullAsync("db", 4, "alpha", "beta");
@@ -43,7 +43,7 @@ public sealed class DamageTests
     });
 
     [Fact]
-    public Task ASnapshotReportsAReplicaThatDiffers() => OnDisksAsync(3, "ext4", async cluster =>
+    public Task ASnapshotReportsAReplicaThatDiffers() => WithoutChecksumsAsync(3, async cluster =>
     {
         TestNode alpha = cluster.Alpha;
         byte[] bytes = await alpha.ServeFullAsync("db", 4, "alpha", "beta", "gamma");
@@ -67,7 +67,7 @@ public sealed class DamageTests
     });
 
     [Fact]
-    public Task ACopyOfKnownDamageOutvotesNobody() => OnDisksAsync(4, "ext4", async cluster =>
+    public Task ACopyOfKnownDamageOutvotesNobody() => WithoutChecksumsAsync(4, async cluster =>
     {
         TestNode alpha = cluster.Alpha;
         byte[] bytes = await alpha.ServeFullAsync("db", 4, "alpha", "beta", "delta");
@@ -93,8 +93,7 @@ public sealed class DamageTests
     public Task ARollbackMendsWhatAReadHasFound() => OnDisksAsync(1, "ext4", async cluster =>
     {
         TestNode alpha = cluster.Alpha;
-        await alpha.ServeAsync(
-            new VolumeRequest { Name = "db", SizeBytes = 4 * Mebibyte, HasChecksums = true });
+        await alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 4 * Mebibyte });
         byte[] bytes = await alpha.FillAsync("db", 4, seed: 1);
         _ = await alpha.TakeAsync(Of("db", "good"));
         await ImageFile.RotAsync((await cluster.ImagesAsync("db"))[0]);
@@ -141,7 +140,7 @@ public sealed class DamageTests
     public Task ARestartOfTheWriterRepairsRotBesideAWrite() => OnDisksAsync(3, "ext4", async cluster =>
     {
         TestNode alpha = cluster.Alpha;
-        await alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = Mebibyte, HasChecksums = true });
+        await alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = Mebibyte });
         byte[] bytes = await alpha.FillAsync("db", 1, seed: 1);
         await cluster.AllHaveAsync("db", bytes);
         await ImageFile.RotAsync((await cluster.ImagesAsync("db")).Single(
@@ -157,6 +156,22 @@ public sealed class DamageTests
         Assert.Equal(StoredContent.Of(bytes), await StoredContent.OfAsync(alpha.SocketOf("db"), "db"));
         await cluster.AllHaveAsync("db", bytes);
     });
+
+    // One node stays on release 0.5, so that the cluster's level does not rise.
+    private static async Task WithoutChecksumsAsync(int nodes, Func<TestCluster, Task> test)
+    {
+        Assert.SkipUnless(Signals.IsRoot, "mounts need root");
+        string[] released = await ReleasedProgram.CommandAsync();
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            nodes, diskMebibytes: 400, filesystem: "ext4",
+            set: node => (node.Program, node.Settings["snapshot_room"]) = (released, "20%"));
+        await cluster.GuardAsync(async () =>
+        {
+            await Task.WhenAll(cluster.Nodes.SkipLast(1).Select(node => node.RestartAsync(Qublk.Command)));
+            await cluster.RestartAllAsync();
+            await test(cluster);
+        });
+    }
 
     private static async Task<string?> HealthAsync(TestCluster cluster) =>
         (await cluster.ViewAsync("db")).GetProperty("health").GetString();

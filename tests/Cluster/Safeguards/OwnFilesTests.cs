@@ -31,8 +31,8 @@ public sealed class OwnFilesTests
             await disk.UnmountAsync();
             if (!isMountingKnown)
             {
-                using FileHandle page = FileHandle.Open(
-                    Directory.GetFiles(Path.Combine(alpha.Run, "live")).Single(), FileAccess.ReadWrite);
+                string live = Directory.GetFiles(Path.Combine(alpha.Run, "live"), "*.qlive").Single();
+                using FileHandle page = FileHandle.Open(live, FileAccess.ReadWrite);
                 Assert.Equal(8, page.WriteAt(new byte[8], MountingInLivePage));
                 await alpha.StartAsync();
                 await alpha.UntilPrintedAsync("status", "is its disk mounted?");

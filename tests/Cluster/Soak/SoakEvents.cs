@@ -65,6 +65,7 @@ internal sealed class SoakEvents(AgingCluster sites, ScheduleAudit schedules)
             (_, 4) => ("a disk is replaced", ReplaceDiskAsync),
             (_, 5) => ("a host is replaced", ReplaceHostAsync),
             (_, 6 or 70) => ("a daemon is killed", KillAsync),
+            (_, 11 or 71) => ("a replica rots", RotAsync),
             (_, 7 or 77) => ("the databases' host hangs", FreezeAsync),
             _ => null,
         };
@@ -295,6 +296,14 @@ internal sealed class SoakEvents(AgingCluster sites, ScheduleAudit schedules)
         int code = await (await HitAsync("is killed")).EndedAsync();
         Cluster.Accuse("The unit", sites.DaemonUnit.Restarts(code) ? null : "it leaves a killed daemon down");
         await Task.Delay(sites.DaemonUnit.RestartPause);
+        await sites.RepairAsync();
+    }
+
+    private async Task RotAsync()
+    {
+        Step step = await sites.StepAsync(Checked);
+        TestNode node = Cluster.Node(step.OneOf<ReplicaView>([.. step.View!.Replicas]).Node);
+        await JudgeFault.All.First(one => one.Name == JudgeFault.Rot).HitAsync(step, [node]);
         await sites.RepairAsync();
     }
 

@@ -38,6 +38,8 @@ internal sealed class ModelServed(ModelAttachment attachment) : IServedVolume
 
     public Task<AttachmentReport> ReportAsync() => Task.FromResult(attachment.Report());
 
+    public void ForgetScrub() => attachment.Scrub.Forget();
+
     // The model's leases end the moment that another writer claims the replicas, so they are short.
     public Task<TimeSpan> LeaseLeftAsync()
     {

@@ -28,6 +28,8 @@ internal sealed class ModelScrub(ModelAttachment attachment)
         Daemon.World.Watch(RunAsync(attachment.Volume, State with { IsRunning = false }));
     }
 
+    public void Forget() => State = State is { IsRunning: true } ? State : null;
+
     private async Task RunAsync(VolumeRecord before, ScrubState ended)
     {
         await Daemon.Time.DelayAsync(2 * Daemon.World.CopyMs);

@@ -43,6 +43,8 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
 
     public ModelReplica? Find(ReplicaName name) => Replicas.FirstOrDefault(one => one.Name == name);
 
+    public Task<ReplicaName[]> UnfilledAsync() => Task.FromResult<ReplicaName[]>([]);
+
     public Task<Dictionary<ReplicaName, string>> DamageAsync() => Task.FromResult(
         Replicas.Where(one => one.Damage is not null).ToDictionary(one => one.Name, one => one.Damage!));
 

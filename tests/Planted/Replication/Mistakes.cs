@@ -8,24 +8,14 @@ internal enum Mistake
 {
     /// <summary>None: everything is done as it should be.</summary>
     None,
-    /// <summary>
-    /// Checksums of areas that were hot when the process died are trusted. Breaks section 3.
-    /// </summary>
-    HotChecksumsTrusted,
-    /// <summary>All hot checksums are forgotten, also those that D covers. Breaks section 3.</summary>
-    SyncedChecksumsForgotten,
     /// <summary>Reads are not verified against their checksums. Breaks section 7.</summary>
     ChecksumsNotCompared,
-    /// <summary>D is appended although checksums are not on stable media. Breaks section 3.</summary>
-    ChecksumsNotSynced,
     /// <summary>
     /// In place of a corrupt block any other copy is taken, whatever was written there. Breaks section 7.
     /// </summary>
     CorruptReplacedByAny,
     /// <summary>A block with no intact copy stays readable. Breaks section 7.</summary>
     LostBlockShown,
-    /// <summary>A lost block is not marked in the block itself. Breaks section 7.</summary>
-    LostBlockNotMarked,
     /// <summary>A change that gives way to a newer one is forgotten. Breaks rule 32.</summary>
     OldChangeForgotten,
     /// <summary>A new table of changes ignores the versions of its regions. Breaks rule 32.</summary>
@@ -413,6 +403,44 @@ internal enum Mistake
     RingMovedWhileWritten,
     /// <summary>The live page keeps the record number of the old ring.</summary>
     OldRecordNumberKept,
+    /// <summary>A region becomes cold before its checksums are durable. Breaks rule 34.</summary>
+    ChecksumsNotSynced,
+    /// <summary>The next process ignores the cached checksums. Breaks rule 34.</summary>
+    CachedChecksumsDropped,
+    /// <summary>The checksums of writes that a kill has interrupted are trusted. Breaks rule 34.</summary>
+    InterruptedWritesTrusted,
+    /// <summary>A close in order does not sync the checksums. Breaks rule 34.</summary>
+    ClosedWithoutChecksums,
+    /// <summary>A restart of the process makes all hot checksums stale. Breaks rule 34.</summary>
+    HotChecksumsDoubted,
+    /// <summary>Hot checksums are trusted after a power loss. Breaks rule 35.</summary>
+    HotChecksumsTrusted,
+    /// <summary>A region with stale checksums loses its intents. Breaks rule 35.</summary>
+    StaleRegionCooled,
+    /// <summary>A close in order ends the doubt about stale checksums. Breaks rule 35.</summary>
+    StaleClosedAsExact,
+    /// <summary>Data that is older than the checksum file is taken for corrupt. Breaks rule 35.</summary>
+    OldDataTakenForCorrupt,
+    /// <summary>A comparison makes a checksum known without an agreement. Breaks rule 35.</summary>
+    ComparisonAdopts,
+    /// <summary>An agreement counts for a block that was written since. Breaks rule 35.</summary>
+    AgreementOutlivesWrite,
+    /// <summary>An unverified block of the source always wins. Breaks rule 36.</summary>
+    WitnessIgnored,
+    /// <summary>Only bytes that match the source's checksum rescue a block. Breaks rule 36.</summary>
+    RottenChecksumSpreads,
+    /// <summary>A replica with a lower claim may outvote the source. Breaks rule 36.</summary>
+    LowerClaimOutvotes,
+    /// <summary>The leader after an outage is never outvoted. Breaks rule 36.</summary>
+    LeaderNotOutvoted,
+    /// <summary>The leader answers a piece before it is synced. Breaks rule 36.</summary>
+    LatePieceNotSynced,
+    /// <summary>A direct read of the local image is not verified. Breaks rule 37.</summary>
+    HostReadNotVerified,
+    /// <summary>A block stays verified when it is written. Breaks rule 37.</summary>
+    WriteKeepsMark,
+    /// <summary>A replica does not ask for a repair. Breaks rule 38.</summary>
+    DamageNotTold,
 }
 
 /// <summary>Selects the mistake that the edited sources make.</summary>

@@ -24,13 +24,13 @@ internal sealed partial class ClusterHistory
             SizeBytes = record.SizeBytes,
             BlockBytes = _options.BlockBytes,
             LeaseMs = _options.LeaseMs,
-            AnswerLimitNs = (_isScripted ? 10_000 : 100 + (int)(epoch * 997 % 9_900)) *
+            AnswerLimitNs = (_world.IsScripted ? 10_000 : 100 + (int)(epoch * 997 % 9_900)) *
                 LatencyModel.Millisecond,
-            RegionsBeforeServing = _isScripted ? RegionsBeforeServing : (int)(epoch % 3),
-            RegionsAfterOutage = _isScripted ? RegionsAfterOutage : (int)(epoch % 4),
+            RegionsBeforeServing = _world.IsScripted ? RegionsBeforeServing : (int)(epoch % 3),
+            RegionsAfterOutage = _world.IsScripted ? RegionsAfterOutage : (int)(epoch % 4),
             CopyIntervalNs = CopyIntervalOf(epoch),
             RewriteStreak = _options.RewriteStreak,
-            Network = (_isScripted ? YieldsOnNetwork : epoch % 2 == 1) ? Contention.OfNetwork() : null,
+            Network = (_world.IsScripted ? YieldsOnNetwork : epoch % 2 == 1) ? Contention.OfNetwork() : null,
             Serving = new VolumeOptions
             {
                 WindowOperations = _options.WindowOperations,
@@ -41,8 +41,7 @@ internal sealed partial class ClusterHistory
                 BacklogLimit =
                     _options.BacklogBytes > 0 ? _options.SilenceLimitMs * LatencyModel.Millisecond : 0,
                 PauseLimit = LatencyModel.Microsecond << (int)((_options.Seed + epoch) % 14),
-                ChecksLocalReads = _options.HasChecksums,
-                OnQuorumLoss = _isScripted || epoch % 3 != 0 ? QuorumLoss.Suspend : QuorumLoss.Error,
+                OnQuorumLoss = _world.IsScripted || epoch % 3 != 0 ? QuorumLoss.Suspend : QuorumLoss.Error,
                 RequestLimit = _options.RequestLimitMs * LatencyModel.Millisecond,
                 HeartbeatInterval = _options.LeaseMs * LatencyModel.Millisecond / 5,
                 IdleFlushInterval = _random.Between(20, 1000) * LatencyModel.Millisecond,
@@ -58,7 +57,7 @@ internal sealed partial class ClusterHistory
             return _options.CopyIntervalNs;
         }
 
-        if (_isScripted)
+        if (_world.IsScripted)
         {
             return LatencyModel.Millisecond * CopyIntervalMs;
         }

@@ -50,7 +50,7 @@ internal sealed partial class ClusterHistory
     // Usually the newest record. A node that reads stale metadata must do no harm.
     private VolumeRecord RecordForAttachment()
     {
-        bool mayBeStale = _records.Count > 1 && !_isCalm && !_isScripted;
+        bool mayBeStale = _records.Count > 1 && !_isCalm && !_world.IsScripted;
         VolumeRecord record = _random.Chance(100) && mayBeStale
             ? _records[_random.Below(_records.Count)] : Newest;
         if (_added == NoPlace || record != Newest)
@@ -176,7 +176,7 @@ internal sealed partial class ClusterHistory
         }
 
         int count = members.Count;
-        int quorum = _isScripted || _random.Chance(600) ? count / 2 + 1 : _random.Between(1, count);
+        int quorum = _world.IsScripted || _random.Chance(600) ? count / 2 + 1 : _random.Between(1, count);
         _wantedGroup = new ReplicaGroup(members, new QuorumRule(count, quorum));
         _world.Note($"change: to {members} W {quorum}, {_added} is new");
     }
@@ -217,7 +217,7 @@ internal sealed partial class ClusterHistory
         {
             // The old group stays if it is whole, and the new replica has gone since it got its vote.
             ReplicaGroup old = machine.Configuration.Group;
-            if (!_isScripted && volume.Replicas.Counting.HasAll(old.Members) &&
+            if (!_world.IsScripted && volume.Replicas.Counting.HasAll(old.Members) &&
                 IsGone(next.Members.Outside(old.Members), volume))
             {
                 (next, _wantedGroup, _added) = (old, old, NoPlace);

@@ -18,16 +18,13 @@ internal sealed partial class ClusterHistory
 
     private int FewWrites => Math.Min(10, _options.WindowOperations / 4);
 
-    // Flips some bits on one replica, and may drop or misdirect one write. That replica is read only if reads
-    // are verified against checksums.
+    // Flips some bits on one replica, and may drop or misdirect one write.
     private void Decay()
     {
         Settle();
         ReplicaMask members = Newest.Configuration.Members;
         PrimaryHost writer = _writer!;
-        int unread = _options.HasChecksums ? NoPlace : writer.Options.Local;
-        ReplicaHost[] others =
-            [.. _hosts.Where(host => members.Has(host.Place) && host.Place != unread)];
+        ReplicaHost[] others = [.. _hosts.Where(host => members.Has(host.Place))];
         if (members.Count < MinMembersToRepair)
         {
             return;
@@ -35,7 +32,6 @@ internal sealed partial class ClusterHistory
 
         ReplicaHost victim = others[_random.Below(others.Length)];
         ReplicaHost sound = _hosts[members.FirstOutside(default, victim.Place)];
-        int pushed = writer.CopiesPushed;
         _world.IsDecaying = true;
         _world.Note($"decay of replica {victim.Place}");
         TurnBits(victim);
@@ -50,6 +46,7 @@ internal sealed partial class ClusterHistory
         HashSet<long> decayed = Differing(victim, sound);
         HashSet<long> suspect = [.. victim.Image.Suspect];
         writer.Differences.Clear();
+        writer.Repairs.Clear();
         writer.Scrub();
         bool isBusy = _random.Chance(500);
         if (isBusy)
@@ -58,20 +55,19 @@ internal sealed partial class ClusterHistory
         }
 
         RunUntil(() => writer.Scrubbed is not null, EndLimitNs, mustCome: true);
-        bool isPushed = writer.CopiesPushed > pushed && !_options.HasChecksums;
-        if (writer.Scrubbed!.Absent.IsEmpty && !isPushed)
+        if (writer.Scrubbed!.Absent.IsEmpty)
         {
             Compare(writer, victim.Place, decayed, suspect, isBusy);
             return;
         }
 
-        // A replica that was absent, even briefly, may have been resynced from the corrupt one.
+        // A replica was absent, if only briefly.
         RunUntil(() => _client.OpenCount == 0 && IsQuiet, EndLimitNs, mustCome: true);
         writer.Scrub();
         RunUntil(() => writer.Scrubbed is not null, EndLimitNs, mustCome: true);
         if (writer.Scrubbed.BlocksNotRepaired > 0)
         {
-            RestoreFrom(sound, members);
+            throw new HistoryException($"rot on one replica is not repaired: {writer.Scrubbed}");
         }
     }
 
@@ -109,7 +105,9 @@ internal sealed partial class ClusterHistory
             }
         }
 
-        if (!isBusy && !decayed.IsSubsetOf(found) || writer.Scrubbed!.BlocksRepaired != found.Count ||
+        bool IsRepaired(long block) => found.Contains(block) || writer.Repairs.Exists(
+            repair => block >= repair.OffsetBytes && block < repair.OffsetBytes + repair.LengthBytes);
+        if (!isBusy && !decayed.All(IsRepaired) || writer.Scrubbed!.BlocksRepaired != found.Count ||
             writer.Scrubbed.BlocksNotRepaired > 0)
         {
             throw new HistoryException(
@@ -122,7 +120,10 @@ internal sealed partial class ClusterHistory
         for (int count = _random.Between(1, 6); count > 0; count--)
         {
             long sector = (long)_random.Below((int)(Newest.SizeBytes / SectorBytes)) * SectorBytes;
-            TurnBit(victim, sector + _random.Below(SectorBytes), _random.Below(8));
+            if (victim.MayRot(sector, SectorBytes))
+            {
+                TurnBit(victim, sector + _random.Below(SectorBytes), _random.Below(8));
+            }
         }
     }
 
@@ -133,17 +134,6 @@ internal sealed partial class ClusterHistory
         victim.Image.Peek(start, sector);
         sector[(int)(offsetBytes - start)] ^= (byte)(1 << bit);
         victim.Image.Overwrite(start, sector, isDecay: true);
-    }
-
-    // What an operator does after identifying the correct replica.
-    private void RestoreFrom(ReplicaHost sound, ReplicaMask members)
-    {
-        byte[] bytes = new byte[Newest.SizeBytes];
-        sound.Image.Peek(0, bytes);
-        foreach (int place in members.Without(sound.Place))
-        {
-            _hosts[place].Image.Overwrite(0, bytes, isDecay: false);
-        }
     }
 
     // So few that a slow replica does not leave the stream for them alone.

@@ -176,7 +176,7 @@ internal sealed partial class ClusterHistory
         }
 
         _hostOn[index]?.Close();
-        if (_isScripted)
+        if (_world.IsScripted)
         {
             return; // It comes back when it is told to.
         }

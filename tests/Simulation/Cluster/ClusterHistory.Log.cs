@@ -117,7 +117,7 @@ internal sealed partial class ClusterHistory
             Suspects = suspects,
             ClaimGraceNs = outage / 5,
             AnswerLimitNs = 10 * outage,
-            CopyIntervalNs = _isScripted || epoch % 4 == 0 ? options.CopyIntervalNs : 0,
+            CopyIntervalNs = _world.IsScripted || epoch % 4 == 0 ? options.CopyIntervalNs : 0,
             Serving = options.Serving with { IdleFlushInterval = _random.Between(outage / 50, outage) },
         }, _hosts, _hostOn[node.Index]));
         return _primaries[^1];

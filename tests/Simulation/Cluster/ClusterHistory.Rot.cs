@@ -6,7 +6,7 @@ using Ublk.Wire.Blocks;
 namespace Ublk.Tests.Simulation.Cluster;
 
 /// <content>
-/// One disk at a time is silently corrupted during the history, under replicas with checksums. Corrupt data
+/// One disk at a time is silently corrupted during the history. Corrupt data
 /// is never returned or copied. At the end a scrub repairs it, and the host rewrites blocks that have no
 /// intact copy.
 /// </content>
@@ -24,7 +24,7 @@ internal sealed partial class ClusterHistory
             _victim = members.Length > 0 ? members[_random.Below(members.Length)] : null;
         }
 
-        if (_victim is not { Machine: not null } victim)
+        if (_victim is not { Machine.Checksums.IsKept: true } victim)
         {
             return;
         }
@@ -47,10 +47,20 @@ internal sealed partial class ClusterHistory
         }
     }
 
+    /// <summary>Lets all replicas that run get their checksums.</summary>
+    public void Upgrade()
+    {
+        _world.UpgradesAtNs = 0;
+        RunUntil(
+            () => _hosts.TrueForAll(host => host.Machine is not { Checksums.IsKept: false }), EndLimitNs,
+            mustCome: true);
+    }
+
     private void MendRot()
     {
         const int MaxScrubs = 20;
-        if (!_options.HasChecksums || !_world.HasRot)
+        Upgrade();
+        if (!_world.HasRot && _options.UpgradesAtNs == 0)
         {
             return;
         }
@@ -64,7 +74,7 @@ internal sealed partial class ClusterHistory
             RunUntil(() => writer.Scrubbed is not null, EndLimitNs, mustCome: true);
             RunUntil(() => IsQuiet, EndLimitNs, mustCome: true);
             bool isClean = writer.Differences.Count == 0 && writer.Scrubbed!.Absent.IsEmpty;
-            if (isClean && Newest.Configuration.Members.Count > 1)
+            if (isClean)
             {
                 break;
             }
@@ -82,12 +92,6 @@ internal sealed partial class ClusterHistory
                 }
             }
 
-            if (Newest.Configuration.Members.Count == 1)
-            {
-                WriteLostAgain();
-                break;
-            }
-
             RunUntil(() => _client.OpenCount == 0 && IsQuiet, EndLimitNs, mustCome: true);
         }
 
@@ -99,20 +103,13 @@ internal sealed partial class ClusterHistory
             throw new HistoryException($"replica {left.Place} is decayed after a scrub that found nothing");
         }
 
-        _client.MustRead = true;
-    }
-
-    // The last replica has no other to compare with.
-    private void WriteLostAgain()
-    {
-        ReplicaHost last = _hosts[Newest.Configuration.Members.FirstOutside(default, -1)];
-        for (long offset = 0; offset < Newest.SizeBytes; offset += DigestBytes)
+        if (_hosts.Find(host => Newest.Configuration.Members.Has(host.Place) &&
+            host.Machine is { Checksums.AreFilled: false }) is { } unfilled)
         {
-            if (last.Image.IsSuspect(offset) || _world.LostBlocks.Contains(offset))
-            {
-                WriteAgain(offset, DigestBytes);
-            }
+            throw new HistoryException($"replica {unfilled.Place} lacks checksums after a scrub");
         }
+
+        _client.MustRead = true;
     }
 
     private void WriteAgain(long offsetBytes, long lengthBytes)

@@ -19,18 +19,15 @@ internal sealed partial class ClusterHistory
     public static void Play(SimulationOptions options, WorldPools pools, Action<ClusterHistory> script)
     {
         pools.Reset();
-        var world = new ClusterWorld(options, pools) { MaxHotGrains = 4096 };
+        var world = new ClusterWorld(options, pools) { MaxHotGrains = 4096, IsScripted = true };
         try
         {
-            var history = new ClusterHistory(world) { _isScripted = true };
+            var history = new ClusterHistory(world);
             foreach (ReplicaHost host in history._hosts)
             {
                 host.Open();
                 host.Image.Survives = Survival.Nothing;
-                if (host.Checksums is not null)
-                {
-                    host.Checksums.Survives = Survival.Nothing;
-                }
+                host.Checksums.Survives = Survival.Nothing;
             }
 
             (history._log is null ? history.Control : (Action)history.FollowLog)();
@@ -69,6 +66,25 @@ internal sealed partial class ClusterHistory
         _world.IsDecaying = true;
         TurnBit(_hosts[place], (block + 1L) * _options.BlockBytes - 1, 0);
     }
+
+    /// <summary>Corrupts the stored checksum of a block, while the replica is closed.</summary>
+    public void TurnChecksumBit(int place, int block)
+    {
+        _world.IsDecaying = true;
+        _hosts[place].TurnChecksumBit((long)block * _options.BlockBytes);
+    }
+
+    /// <summary>
+    /// The disk of a replica says that its next write has succeeded, but does not store it there.
+    /// </summary>
+    public void DropNextWrite(int place)
+    {
+        _world.IsDecaying = true;
+        _hosts[place].Image.Stray(after: 1);
+    }
+
+    /// <inheritdoc cref="ClusterWorld.ZeroCopyReads"/>
+    public int ZeroCopyReads => _world.ZeroCopyReads;
 
     /// <summary>The world's clock, in milliseconds.</summary>
     public long NowMs => _world.Clock.Now / LatencyModel.Millisecond;

@@ -109,7 +109,7 @@ internal sealed partial class ClusterHistory
     // The time between the log's decision and its effect on the replicas is short.
     private void AimAtChange(ReplicaMask members)
     {
-        if (!_isScripted && !_isCalm && _random.Chance(_options.Replicas > 2 ? 500 : 250))
+        if (!_world.IsScripted && !_isCalm && _random.Chance(_options.Replicas > 2 ? 500 : 250))
         {
             _world.Clock.After(_random.Below(_options.OutageNs >> _random.Between(2, 8)), () =>
             {

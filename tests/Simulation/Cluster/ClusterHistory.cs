@@ -34,7 +34,6 @@ internal sealed partial class ClusterHistory
     private ulong _nonce;
     private int _wanted;
     private bool _isCalm;
-    private bool _isScripted;
     private bool _isSettled = true;
 
     private ClusterHistory(ClusterWorld world)
@@ -93,6 +92,7 @@ internal sealed partial class ClusterHistory
                 history._hosts.Sum(host => host.Ring.MovesCutOff), history._world.Backlogs)
             {
                 HolesSkipped = history._world.HolesSkipped,
+                UnverifiedRot = history._world.UnverifiedRot,
                 ExactReboots = history.ExactReboots,
                 SparingJoins = history._hosts.Sum(host => host.Watch.SparingJoins),
                 StartsAfterOutage = history._hosts.Sum(host => host.Watch.StartsAfterOutage),
@@ -166,7 +166,7 @@ internal sealed partial class ClusterHistory
         while (!isOver())
         {
             // Futile retries change only the time, which only a script may observe.
-            if (!_isScripted && _client.IsHeldUp)
+            if (!_world.IsScripted && _client.IsHeldUp)
             {
                 _world.Clock.PassRetries(end);
             }
@@ -186,7 +186,7 @@ internal sealed partial class ClusterHistory
     // Takes an epoch from the cluster's metadata, which may have forgotten that it issued it.
     private void Want(long delay)
     {
-        if (_isScripted && !_isCalm)
+        if (_world.IsScripted && !_isCalm)
         {
             return; // Only the script starts writers.
         }
@@ -280,7 +280,9 @@ internal sealed partial class ClusterHistory
                     break;
                 }
 
-                primary.Stream?.Begin(primary.Options.Epoch.Value, primary.Machine.SizeBytes, _hosts);
+                primary.Stream?.Begin(
+                    primary.Options.Epoch.Value, primary.Machine.SizeBytes, _hosts,
+                    primary.Machine.Volume!.IsUndecided);
                 _writer = primary;
                 _inSync = default;
                 _isSettled = false;

@@ -62,6 +62,18 @@ internal sealed class ClusterWatch(
         }
     }
 
+    /// <summary>The other replicas that a candidate compares a region of one with.</summary>
+    public IEnumerable<ReplicaHost> ReconciledWith(ReplicaHost replica, int region)
+    {
+        ulong epoch = replica.Machine!.Promise.Epoch;
+        ReplicaMask compared = primaries.Find(primary => primary.Options.Epoch.Value == epoch)
+            ?.Reconciled.GetValueOrDefault(region) ?? default;
+        return replicas.Where(other => compared.Has(replica.Place) && compared.Has(other.Place) &&
+            other != replica && other.Machine?.Promise.Epoch == epoch);
+    }
+
+    public bool HoldsForAll(Predicate<ReplicaHost> holds) => replicas.TrueForAll(holds);
+
     private ReplicaMask Who(Predicate<ReplicaHost> isSuch)
     {
         ReplicaMask who = default;

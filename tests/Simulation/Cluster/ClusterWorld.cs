@@ -6,7 +6,6 @@ using Ublk.Tests.Simulation.Judge;
 using Ublk.Tests.Simulation.Network;
 using Ublk.Tests.Simulation.World;
 using Ublk.Uring;
-using Ublk.Uring.Native;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Tests.Simulation.Cluster;
@@ -27,6 +26,7 @@ internal sealed class ClusterWorld
     {
         Options = options;
         Pools = pools;
+        UpgradesAtNs = options.UpgradesAtNs;
         Random = new SimulationRandom(~options.Seed);
         _scarcity = new SimulationRandom(options.Seed);
         int blocks = (int)(options.VolumeBytes / options.BlockBytes);
@@ -65,6 +65,20 @@ internal sealed class ClusterWorld
 
     /// <summary>Whether a disk may have been silently corrupted.</summary>
     public bool HasRot => IsDecaying || Options.WeightOf(FaultKind.Rot) > 0;
+
+    /// <summary>When replicas begin to get checksums; at the latest when the faults end.</summary>
+    public long UpgradesAtNs { get; set; }
+
+    /// <summary>Whether a schedule is played, in which no corruption is excused.</summary>
+    public bool IsScripted { get; init; }
+
+    /// <summary>
+    /// How often a comparison had to tell a corrupt block without the help of its checksum.
+    /// </summary>
+    public int UnverifiedRot { get; set; }
+
+    /// <summary>How many reads of the host were not verified, because their blocks had been.</summary>
+    public int ZeroCopyReads { get; set; }
 
     /// <summary>Offsets of 4 KiB blocks that at some time had no intact copy.</summary>
     public HashSet<long> LostBlocks { get; } = [];
@@ -107,9 +121,6 @@ internal sealed class ClusterWorld
 
     /// <summary>Called when a configuration takes effect.</summary>
     public Action<PrimaryHost> OnConfigurationChanged { get; set; } = _ => { };
-
-    /// <summary>4096 bytes for records.</summary>
-    public MemoryMapping RentRecord() => Pools.RentRecord();
 
     /// <summary>Gives a replica memory for an answer; false when there is none now.</summary>
     /// <param name="lengthBytes">How much.</param>

@@ -1,5 +1,8 @@
 using Ublk.Replication.Primary;
+using Ublk.Replication.State;
+using Ublk.Replication.Store;
 using Ublk.Tests.Simulation.Judge;
+using Ublk.Wire.Messages;
 
 namespace Ublk.Tests.Simulation.Cluster;
 
@@ -8,6 +11,17 @@ internal sealed partial class PrimaryHost
 {
     /// <summary>What scrubs have found.</summary>
     public List<ScrubDifference> Differences { get; } = [];
+
+    /// <summary>What was repaired without a scrub.</summary>
+    public List<ScrubDifference> Repairs { get; } = [];
+
+    /// <summary>
+    /// For each region, the replicas that were asked for its digests before the epoch's start.
+    /// </summary>
+    public Dictionary<int, ReplicaMask> Reconciled { get; } = [];
+
+    /// <summary>Requests for the digests of a region so far.</summary>
+    public int DigestsAsked { get; private set; }
 
     /// <summary>The last scrub that has come to an end.</summary>
     public ScrubReport? Scrubbed { get; private set; }
@@ -42,9 +56,25 @@ internal sealed partial class PrimaryHost
         Differences.Add(difference);
     }
 
+    void IPrimaryEffects.Repaired(in ScrubDifference difference)
+    {
+        _world.Note($"primary {Options.Epoch} has repaired {difference}");
+        Repairs.Add(difference);
+    }
+
     void IPrimaryEffects.ScrubEnded(ScrubReport report)
     {
         _world.Note($"primary {Options.Epoch}: {report}");
         Scrubbed = report;
+    }
+
+    private void OnDigestsAsked(int replica, in DigestsRequest request)
+    {
+        DigestsAsked++;
+        if (Machine.Volume is null)
+        {
+            int region = (int)(request.OffsetBytes / StoreFormat.RegionBytes);
+            Reconciled[region] = Reconciled.GetValueOrDefault(region).With(replica);
+        }
     }
 }

@@ -72,9 +72,6 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
     /// <summary>How often replicas were asked for blocks, to copy them.</summary>
     public int CopiesAsked { get; private set; }
 
-    /// <summary>Requests for the digests of a region so far.</summary>
-    public int DigestsAsked { get; private set; }
-
     /// <summary>Copies that were pushed to replicas.</summary>
     public int CopiesPushed { get; private set; }
 
@@ -206,7 +203,11 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
             return;
         }
 
-        DigestsAsked += typeof(T) == typeof(DigestsRequest) ? 1 : 0;
+        if (typeof(T) == typeof(DigestsRequest))
+        {
+            OnDigestsAsked(replica, Unsafe.As<T, DigestsRequest>(ref Unsafe.AsRef(in message)));
+        }
+
         LastHeartbeat = typeof(T) == typeof(Heartbeat) ? Now : LastHeartbeat;
         CopiesPushed += typeof(T) == typeof(CopyChunk) ? 1 : 0;
         OpenTo(replica)?.Send(message);
@@ -282,6 +283,9 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
 
     bool IPrimaryEffects.CanReadLocally(long offsetBytes, long lengthBytes) =>
         _local?.Machine?.IsCurrent(offsetBytes, lengthBytes) ?? false;
+
+    bool IPrimaryEffects.CanReadDirectly(long offsetBytes, in IoBuffer buffer) =>
+        _local!.CanReadDirectly(offsetBytes, buffer);
 
     void IPrimaryEffects.ReadLocally(ulong read, long offsetBytes, in IoBuffer buffer)
     {

@@ -12,12 +12,17 @@ internal sealed class ReplicaFormatter(
 {
     private bool _isWriting;
 
-    public void Run(BootEntry boot, bool isReplacement)
+    public void Run(BootEntry boot, bool isReplacement, ChecksumsEntry? checksums)
     {
         var log = new MetadataLog(
             new MetadataState(sizeBytes), layout, LogPosition.Empty,
             record.Slice(0, MetadataRecord.Bytes), this);
         _ = log.Append(boot, MetadataLog.NoToken);
+        if (checksums is { } entry)
+        {
+            _ = log.Append(entry, MetadataLog.NoToken);
+        }
+
         if (isReplacement)
         {
             var all = new MissingAddEntry(0, (uint)log.State.Missing.Regions, default);

@@ -57,7 +57,7 @@ internal sealed partial class ReplicaHost
     public void FailFilesystem()
     {
         Image.OnPowerLost();
-        Checksums?.OnPowerLost();
+        Checksums.OnPowerLost();
         _metadata.OnPowerLost();
         _stamp.OnPowerLost();
         _mounting++;

@@ -1,3 +1,4 @@
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Replica;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
@@ -49,7 +50,7 @@ internal sealed partial class ReplicaHost
     {
         long end = regionStart + StoreFormat.RegionBytes;
         bool isHole = Image.NextData(regionStart) >= end;
-        for (long at = regionStart; at < end && isHole && Checksums is not null; at += Block)
+        for (long at = regionStart; at < end && isHole && Machine?.Checksums.IsKept == true; at += Block)
         {
             isHole = KeptOnDisk(at) is 0 or BlockChecksum.Unknown;
         }

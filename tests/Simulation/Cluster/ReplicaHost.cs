@@ -23,14 +23,11 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     private readonly SimulatedNode _node;
     private readonly SimulatedMetadata _metadata;
     private readonly SimulatedLivePage _live;
-    private readonly MemoryMapping _record;
-    private readonly MemoryMapping? _checksumMemory;
+    private readonly MemoryMapping _scratch;
     private readonly ReplicaOptions _machineOptions;
     private readonly Dictionary<int, SessionEnd> _sessions = [];
-    private readonly Dictionary<ulong, Action<int>> _localReads = [];
     private readonly Superblock _superblock;
     private MetadataState _state;
-    private ulong _lastLocalRead;
     private int _lastSession;
 
     /// <summary>Formats a replica.</summary>
@@ -48,7 +45,6 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
             SizeBytes = world.Options.VolumeBytes,
             LogicalBlockBytes = world.Options.BlockBytes,
             RingRecords = world.Options.RingRecords,
-            Options = world.Options.HasChecksums ? StoreOptions.Checksums : StoreOptions.None,
         };
         var layout = new RingLayout(member.Incarnation, world.Options.RingRecords);
         Image = new SimulatedImage(
@@ -70,7 +66,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
         };
         _state = new MetadataState(world.Options.VolumeBytes);
         _live = new SimulatedLivePage(node, world.Pools, world.Random.Fork());
-        _record = world.RentRecord();
+        _scratch = world.Pools.RentChecksums();
         _machineOptions = new ReplicaOptions
         {
             Volume = world.Volume,
@@ -81,24 +77,17 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
             DrainLimitNs = 10 * LatencyModel.Second,
             Intents = world.Intents,
         };
-        if (world.Options.HasChecksums)
+        Checksums = new SimulatedImage(
+            node, world.Clock, world.Pools, new SimulationRandom(~world.Options.Seed + (ulong)place),
+            ChecksumFile.LengthOf(world.Options.VolumeBytes))
         {
-            Checksums = new SimulatedImage(
-                node, world.Clock, world.Pools, world.Random.Fork(),
-                ChecksumFile.LengthOf(world.Options.VolumeBytes))
-            {
-                Faults = world.Options.Image with { ReadsRace = false },
-                Latency = world.Options.Disk,
-                SyncLatency = world.Options.Sync,
-                Ended = OnImageEnded,
-            };
-            _checksumMemory = world.Pools.RentChecksums();
-            Image.LosesPower = () => Image.Mend(at => IsHot(at) && !(Machine?.State ?? _state).Boot.IsClosed);
-            Image.MayLand = MayRot;
-        }
-
-        new ReplicaFormatter(_metadata, layout, _superblock.SizeBytes, _record)
-            .Run(new BootEntry(_node.BootId, 0), world.Options.IsThin && place >= world.Options.Replicas);
+            Faults = world.Options.Image with { ReadsRace = false, NoSpacePermille = 0 },
+            Latency = world.Options.Disk,
+            SyncLatency = world.Options.Sync,
+            Ended = OnImageEnded,
+        };
+        _cache = new SimulatedChecksumMemory(node, world.Pools, world.Options.ChecksumPages);
+        Format(layout);
     }
 
     /// <summary>Its host.</summary>
@@ -112,9 +101,6 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
 
     /// <summary>The image.</summary>
     public SimulatedImage Image { get; }
-
-    /// <summary>The file of checksums; null without.</summary>
-    public SimulatedImage? Checksums { get; }
 
     /// <summary>Its ring.</summary>
     public SimulatedMetadata Ring => _metadata;
@@ -173,24 +159,14 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
         }
 
         _state = state;
-        IoBuffer checksums = default;
-        if (_checksumMemory is not null)
-        {
-            checksums = _checksumMemory.Slice(
-                0, ReplicaMachine.MemoryForChecksums(_machineOptions, _world.Options.ChecksumPages));
-        }
-
-        IoBuffer record = _record.Slice(0, MetadataRecord.Bytes);
+        CheckChecksumFile(opened);
+        IoBuffer scratch = _scratch.Slice(0, ReplicaMachine.ScratchBytes(_machineOptions));
         ReplicaOptions options = _machineOptions with
         {
             FormerGrantsAreVoid = state.Promise.Writer.Node.Value == (uint)_node.Index + 1 &&
                 _world.IsDead(state.Promise.Writer),
         };
-        Machine = new ReplicaMachine(options, opened, page, boot, record, checksums, this, Now);
-
-        // Corruption is undetectable in blocks whose checksums are no longer known.
-        bool isDoubtful = opened.IsCopy || opened.HasFailed;
-        Image.Mend(at => (isDoubtful ? IsHot(at) : IsUnsynced(at)) || IsUnknownOnDisk(at));
+        Machine = new ReplicaMachine(options, opened, page, boot, scratch, _cache, this, Now);
         Watch.Opened(Machine);
         _world.Network.Listen(_node.Index, this);
         Tick();
@@ -200,52 +176,31 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     /// Calls back as soon as no I/O of a killed process is in flight (<see cref="SimulatedImage"/>).
     /// </summary>
     /// <param name="free">The callback; may run at once.</param>
-    public void WhenUnlocked(Action free)
-    {
-        if (Checksums is null)
-        {
-            Image.WhenUnlocked(free);
-        }
-        else
-        {
-            Image.WhenUnlocked(() => Checksums.WhenUnlocked(free));
-        }
-    }
+    public void WhenUnlocked(Action free) => Image.WhenUnlocked(() => Checksums.WhenUnlocked(free));
 
     /// <summary>Ends all faults of its disk.</summary>
     public void HasNoFaults()
     {
         Image.Faults = ImageFaults.None;
-        if (Checksums is not null)
-        {
-            Checksums.Faults = ImageFaults.None;
-        }
-
+        Checksums.Faults = ImageFaults.None;
         _metadata.WriteErrorPermille = 0;
     }
 
     /// <summary>The process is gone.</summary>
     public void Close()
     {
-        Remove();
-        _localReads.Clear();
+        Machine = null;
+        _sessions.Clear();
+        _hostReads.Clear();
     }
 
     /// <summary>The replica is closed in a process that goes on: reads of its writer still end.</summary>
     public void Remove()
     {
+        ReplicaMachine? removed = Machine;
         Machine = null;
         _sessions.Clear();
-    }
-
-    /// <summary>The primary of the same process reads from the image.</summary>
-    /// <param name="buffer">Where the bytes go.</param>
-    /// <param name="ended">Called on completion.</param>
-    public void ReadLocally(long offsetBytes, in IoBuffer buffer, Action<int> ended)
-    {
-        ulong io = LocalReads | ++_lastLocalRead;
-        _localReads.Add(io, ended);
-        Image.Read(io, offsetBytes, buffer);
+        removed?.Checksums.HostReads.FailWaiting();
     }
 
     public ISessionHandler OnSession(SessionEnd session)
@@ -315,17 +270,33 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
 
     void IReplicaEffects.GrowImage(ulong io, long sizeBytes)
     {
-        Checksums?.Extend(ChecksumFile.LengthOf(sizeBytes));
+        Checksums.Extend(ChecksumFile.LengthOf(sizeBytes));
         Image.Grow(io, sizeBytes);
     }
 
     void IReplicaEffects.MoveRing() => _metadata.Move(
-        Machine!.State, _record.Slice(0, MetadataRecord.Bytes), _world.Options.OutageNs / 3,
+        Machine!.State, _scratch.Slice(0, MetadataRecord.Bytes), _world.Options.OutageNs / 3,
         end => Machine?.OnRingMoved(_metadata.Layout, end, Now));
 
     void IReplicaEffects.ReleasePayload(in IoBuffer payload) => _world.Memory.Return(payload);
 
     private static LatencyModel Slow(LatencyModel usual) => usual with { UsualNs = 32 * usual.UsualNs };
+
+    private void Format(RingLayout layout)
+    {
+        ChecksumsEntry? checksums = null;
+        if (_world.Clock.Now >= _world.UpgradesAtNs)
+        {
+            checksums = new ChecksumsEntry(0, ChecksumsEntry.AllRegions);
+            MakeChecksumFile(checksums.Value);
+        }
+
+        Image.LosesPower = () => ExcuseUnsynced(mayBeRead: false);
+        (Image.MayLand, Image.IsExcused) = (MayRot, IsExcused);
+        new ReplicaFormatter(_metadata, layout, _superblock.SizeBytes, _scratch).Run(
+            new BootEntry(_node.BootId, 0), _world.Options.IsThin && Place >= _world.Options.Replicas,
+            checksums);
+    }
 
     private int NumberOf(SessionEnd session)
     {
@@ -356,11 +327,13 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
             // A failed write or sync loses this replica's unsynced data. So does a failed read that a write
             // needs.
             ReplicaIo kind = ReplicaContext.KindOf(io);
-            if (result < 0 && kind is not (ReplicaIo.Read or ReplicaIo.Overlay or ReplicaIo.Configuration))
+            if (result < 0 &&
+                kind is not (ReplicaIo.Read or ReplicaIo.Overlay or ReplicaIo.Configuration or
+                    ReplicaIo.Stale))
             {
                 _world.Note($"replica {Place}: io {io:x} fails with {result}");
                 _world.Lost(Place);
-                DoubtAfter(kind);
+                ExcuseUnsynced(mayBeRead: true);
             }
 
             Watch.Ended(io, result);
@@ -373,9 +346,9 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
                 Machine?.OnImageEnded(io, result, Now);
             }
         }
-        else if (_localReads.Remove(io, out Action<int>? ended))
+        else
         {
-            ended(result);
+            OnHostReadEnded(io, result);
         }
     }
 
@@ -383,6 +356,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     {
         Machine?.OnTick(Now);
         LookAtImage();
+        UpgradeIfDue();
         Tick();
     });
 }

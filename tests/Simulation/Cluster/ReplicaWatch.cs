@@ -85,11 +85,11 @@ internal sealed class ReplicaWatch(ClusterWorld world, int place)
 
         bool isCopy = ReplicaContext.KindOf(io) == ReplicaIo.Copy;
         ulong started = state.EpochStart.Epoch, promised = _machine.Promise.Epoch;
-        // With checksums or an overlay, a write accepted before a promise may reach the image after it, but
-        // not after the claim.
-        bool mayWait = _machine.HasChecksums || world.Options.Kind == HistoryKind.Snapshots;
-        bool isLate = mayWait && _highestClaim < promised && started < promised;
-        Expect(isLate || (isCopy ? started < promised : started == promised),
+
+        // A write that waits for its checksums or an overlay may reach the image after a promise, but not
+        // after the claim. The leader after an outage takes copies after its start too (rule 36).
+        bool isLate = _highestClaim < promised && started < promised;
+        Expect(isLate || isCopy || started == promised,
             "something is applied below a promise, or before the epoch's start", (started, promised));
         bool isPiece = ReplicaContext.KindOf(io) == ReplicaIo.Piece;
         _changing[io] = isPiece ? offsetBytes / StoreFormat.RegionBytes : -1;

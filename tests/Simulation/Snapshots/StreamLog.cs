@@ -24,7 +24,8 @@ internal sealed class StreamLog(int blockBytes)
     /// <summary>
     /// Takes the contents from the replicas that have started the epoch, before any operation.
     /// </summary>
-    public void Begin(ulong epoch, long sizeBytes, IEnumerable<ReplicaHost> replicas)
+    /// <param name="isUndecided">Whether unverified blocks may still be outvoted (rule 36).</param>
+    public void Begin(ulong epoch, long sizeBytes, IEnumerable<ReplicaHost> replicas, bool isUndecided)
     {
         _start = new ulong[sizeBytes / blockBytes];
         ReplicaHost[] started = [.. replicas.Where(replica =>
@@ -39,7 +40,11 @@ internal sealed class StreamLog(int blockBytes)
             for (int block = region * perRegion; block < (region + 1) * perRegion; block++)
             {
                 _start[block] = Unknown;
-                source?.Image.Peek((long)block * blockBytes, MemoryMarshal.AsBytes(_start.AsSpan(block, 1)));
+                long offset = (long)block * blockBytes;
+                if (source is not null && (!isUndecided || source.HasSureChecksum(offset)))
+                {
+                    source.Image.Peek(offset, MemoryMarshal.AsBytes(_start.AsSpan(block, 1)));
+                }
             }
         }
     }

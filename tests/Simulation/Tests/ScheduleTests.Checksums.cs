@@ -2,7 +2,7 @@ using Ublk.Tests.Simulation.Cluster;
 
 namespace Ublk.Tests.Simulation.Tests;
 
-/// <content>Silent disk corruption under replicas that keep checksums.</content>
+/// <content>Blocks that are corrupt on the source of a copy: section 7.</content>
 public sealed partial class ScheduleTests
 {
     // 2 misses a region in which its source, 0, has lost a block. 1 has the block, and is lost afterwards.
@@ -48,7 +48,8 @@ public sealed partial class ScheduleTests
         history.Heal(1);
         history.Until(() => history.Volume!.Replicas.Counting.Has(1));
         history.WriteDone(One + 1);
-        history.Kill(1);
+        history.FlushDone();
+        history.LosePower(1);
         history.Restart(1);
         history.Serve(1);
         history.ReadFails(One);
@@ -132,69 +133,6 @@ public sealed partial class ScheduleTests
         history.Done();
         history.ReadSucceeds(One);
         history.Heal(2);
-    }
-
-    // The process dies with bytes on its disk whose checksum was in its memory only.
-    private static void HotChecksumsAreUnknownAfterACrash(ClusterHistory history)
-    {
-        history.Serve(0);
-        history.WriteDone(One);
-        history.Rest();
-        history.WriteDone(One);
-        history.Kill(1);
-        history.Restart(1);
-        history.Until(() => history.Volume!.Replicas.Counting.Has(1));
-        history.Scrub();
-        history.ReadDone(One);
-    }
-
-    // The write makes the region hot, and with it the corrupt block. 0 is the source of the reconcile.
-    private static void AnOrderlyRebootSpreadsNoRot(ClusterHistory history)
-    {
-        RotBesideAWrite(history);
-        history.ShutDown(0);
-        ReadAfterRestart(history);
-    }
-
-    private static void ACrashAfterASyncSpreadsNoRot(ClusterHistory history)
-    {
-        RotBesideAWrite(history);
-        ulong written = history[0].Machine!.State.Durable.Sequence + 1;
-        history.Until(() => history[0].Machine!.State.Durable.Sequence >= written);
-        history.Kill(0);
-        ReadAfterRestart(history);
-    }
-
-    private static void RotBesideAWrite(ClusterHistory history)
-    {
-        history.Serve(0);
-        history.WriteDone(One);
-        history.Rest();
-        history.TurnBit(0, One);
-        history.WriteDone(One + 100);
-    }
-
-    private static void ReadAfterRestart(ClusterHistory history)
-    {
-        history.Restart(0);
-        ClusterHistory.Expect(history[0].Image.Decayed.Any(), "the block is still corrupt");
-        history.Serve(0);
-        history.ReadSucceeds(One);
-        history.Serve(1);
-        history.ReadSucceeds(One);
-    }
-
-    // What is not hot any more is on stable media with its checksum.
-    private static void ChecksumsAreSyncedBeforeTheyCount(ClusterHistory history)
-    {
-        history.Serve(0);
-        history.WriteDone(One);
-        history.Rest();
-        history.LosePower(1);
-        history.Restart(1);
-        history.Until(() => history.Volume!.Replicas.Counting.Has(1));
-        history.Scrub();
-        history.ReadDone(One);
     }
 
     private static void WriteToZeroAlone(ClusterHistory history, int away)

@@ -32,7 +32,7 @@ public sealed partial class ScheduleTests
             new("section 11", AReaderMeetsAWrite),
             new("section 11", AFullOverlayStopsNoWrite) { World = s_two },
             new("section 11", AStalledOverlayStopsNoWrite) { World = s_two },
-            new("section 11", ACorruptBlockIsNotGivenOut) { World = s_checked },
+            new("section 11", ACorruptBlockIsNotGivenOut),
             new("section 11", AFailedReplicaGivesNothingOut),
             new("section 11", AGroupIsHeldTogether),
             new("section 11", ACutOutlastsAChangeOfMembersAndSize) { World = s_spareHost },

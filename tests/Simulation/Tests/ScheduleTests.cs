@@ -34,10 +34,7 @@ public sealed partial class ScheduleTests : IDisposable
 
     private static readonly SimulationOptions s_twoAndHost = s_two with { WriteQuorum = 1, Nodes = 3 };
 
-    private static readonly SimulationOptions s_checked = s_usual with { HasChecksums = true };
-
-    private static readonly SimulationOptions s_checkedTwo =
-        s_two with { WriteQuorum = 1, HasChecksums = true };
+    private static readonly SimulationOptions s_eitherOfTwo = s_two with { WriteQuorum = 1 };
 
     private static readonly SimulationOptions s_four =
         s_usual with { Replicas = 4, WriteQuorum = 3, Nodes = 4 };
@@ -194,17 +191,14 @@ public sealed partial class ScheduleTests : IDisposable
         new("rule 33", AGhostBlockIsCopiedToo),
         new("section 4", AShortAbsenceNeedsNoResync) { World = s_usual with { KeepsForAbsent = true } },
         new("section 7", WritesDuringAJoinAreMarkedMissing) { World = s_five },
-        new("section 7", ACorruptSourceIsNotCopied) { World = s_checked },
-        new("section 7", ABlockWithNoIntactCopyFailsReads) { World = s_checkedTwo },
-        new("section 7", ALostBlockStaysLostAfterARestart) { World = s_checkedTwo },
-        new("section 7", AReturningReplicaRestoresALostBlock) { World = s_checked },
-        new("rule 15", ACorruptPendingWriteIsResentByTheWriter) { World = s_checked },
-        new("rule 14", CachedBlocksOfAFailedReplicaAreRewritten) { World = s_checked },
-        new("section 7", ATransientReadErrorLosesNoBlock) { World = s_checked },
-        new("section 3", HotChecksumsAreUnknownAfterACrash) { World = s_checked },
-        new("section 3", AnOrderlyRebootSpreadsNoRot) { World = s_checked },
-        new("section 3", ACrashAfterASyncSpreadsNoRot) { World = s_checked },
-        new("section 3", ChecksumsAreSyncedBeforeTheyCount) { World = s_checked },
+        new("section 7", ACorruptSourceIsNotCopied),
+        new("section 7", ABlockWithNoIntactCopyFailsReads) { World = s_eitherOfTwo },
+        new("section 7", ALostBlockStaysLostAfterARestart) { World = s_eitherOfTwo },
+        new("section 7", AReturningReplicaRestoresALostBlock),
+        new("rule 15", ACorruptPendingWriteIsResentByTheWriter),
+        new("rule 14", CachedBlocksOfAFailedReplicaAreRewritten),
+        new("section 7", ATransientReadErrorLosesNoBlock),
+        .. ChecksumSchedules(),
         .. SnapshotSchedules(),
         .. WitnessSchedules(),
     ];
@@ -370,19 +364,33 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(ACorruptSourceIsNotCopied), nameof(Mistake.ChecksumsNotCompared))]
     [InlineData(nameof(ABlockWithNoIntactCopyFailsReads), nameof(Mistake.CorruptReplacedByAny))]
     [InlineData(nameof(ABlockWithNoIntactCopyFailsReads), nameof(Mistake.LostBlockShown))]
-    [InlineData(nameof(ALostBlockStaysLostAfterARestart), nameof(Mistake.LostBlockNotMarked))]
     [InlineData(nameof(WritesDuringAJoinAreMarkedMissing), nameof(Mistake.JoinWithoutOperations))]
     [InlineData(nameof(ACorruptPendingWriteIsResentByTheWriter), nameof(Mistake.UnacknowledgedNotSent))]
-    [InlineData(nameof(HotChecksumsAreUnknownAfterACrash), nameof(Mistake.HotChecksumsTrusted))]
-    [InlineData(nameof(AnOrderlyRebootSpreadsNoRot), nameof(Mistake.SyncedChecksumsForgotten))]
-    [InlineData(nameof(ACrashAfterASyncSpreadsNoRot), nameof(Mistake.SyncedChecksumsForgotten))]
+    [InlineData(nameof(ChecksumsOutliveTheProcess), nameof(Mistake.CachedChecksumsDropped))]
     [InlineData(nameof(ChecksumsAreSyncedBeforeTheyCount), nameof(Mistake.ChecksumsNotSynced))]
+    [InlineData(nameof(AnOrderlyRebootSpreadsNoRot), nameof(Mistake.ClosedWithoutChecksums))]
+    [InlineData(nameof(ACrashSpreadsNoRot), nameof(Mistake.HotChecksumsDoubted))]
+    [InlineData(nameof(AStaleChecksumUndoesNoWrite), nameof(Mistake.HotChecksumsTrusted))]
+    [InlineData(nameof(AStaleChecksumUndoesNoWrite), nameof(Mistake.LowerClaimOutvotes))]
+    [InlineData(nameof(ACloseKeepsChecksumsInDoubt), nameof(Mistake.StaleClosedAsExact))]
+    [InlineData(nameof(ATieStaysUnknown), nameof(Mistake.ComparisonAdopts))]
+    [InlineData(nameof(ARottenChecksumDestroysNothing), nameof(Mistake.RottenChecksumSpreads))]
+    [InlineData(nameof(APowerCutSpreadsNoRot), nameof(Mistake.WitnessIgnored))]
+    [InlineData(nameof(TheLeaderAfterAnOutageSpreadsNoRot), nameof(Mistake.LeaderNotOutvoted))]
+    [InlineData(nameof(TheLeaderAfterAnOutageSpreadsNoRot), nameof(Mistake.LatePieceNotSynced))]
+    [InlineData(nameof(RotIsRepairedWhenItIsRead), nameof(Mistake.HostReadNotVerified))]
+    [InlineData(nameof(RotIsRepairedWhenItIsRead), nameof(Mistake.DamageNotTold))]
+    [InlineData(nameof(ALostWriteIsNotReadWithoutACopy), nameof(Mistake.WriteKeepsMark))]
     public void TheScheduleSeesTheMistake(string name, string mistake)
     {
         Mistakes.Made = Enum.Parse<Mistake>(mistake);
         try
         {
-            Assert.Contains(Enumerable.Range(1, 5), seed => IsSeen((ulong)seed, Find(name)));
+            // Checksums hide some mistakes, so replicas that have none yet are tried too.
+            Schedule usual = Find(name);
+            Schedule early = usual with { World = usual.World with { UpgradesAtNs = long.MaxValue } };
+            Assert.Contains(Enumerable.Range(1, 5), seed => IsSeen((ulong)seed, usual) ||
+                (IsSeen((ulong)seed, early) && !FailsAnyway((ulong)seed, early)));
         }
         finally
         {
@@ -405,6 +413,14 @@ public sealed partial class ScheduleTests : IDisposable
 
     private void Play(ulong seed, Schedule schedule) =>
         ClusterHistory.Play(schedule.World with { Seed = seed }, _pools, schedule.Steps);
+
+    private bool FailsAnyway(ulong seed, Schedule schedule)
+    {
+        (Mistake made, Mistakes.Made) = (Mistakes.Made, Mistake.None);
+        bool fails = IsSeen(seed, schedule);
+        Mistakes.Made = made;
+        return fails;
+    }
 
     private bool IsSeen(ulong seed, Schedule schedule)
     {

@@ -38,6 +38,9 @@ internal sealed partial class ImagePages(PagePool pool)
     /// <summary>Pages with versions that may be lost.</summary>
     public int DirtyCount => _dirty.Count;
 
+    /// <summary>Whether a page has versions that may be lost.</summary>
+    public bool IsDirty(long offsetBytes) => _versions[offsetBytes / PagePool.PageBytes] is not null;
+
     /// <summary>An empty disk.</summary>
     public void Reset(long sizeBytes)
     {

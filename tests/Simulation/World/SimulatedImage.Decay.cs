@@ -8,12 +8,28 @@ internal sealed partial class SimulatedImage
 {
     private readonly SortedDictionary<long, byte[]> _decayed = [];
     private readonly HashSet<long> _suspect = [];
+    private readonly HashSet<long> _dropped = [];
 
     /// <summary>Whether a write that goes astray may land at a place; null: everywhere.</summary>
     public Func<long, long, bool>? MayLand { get; set; }
 
     /// <summary>Whether any content is corrupt, or is about to be.</summary>
     public bool HasDecayed => _decayed.Count > 0 || _suspect.Count > 0 || Faults.StrayWrite > _writeCount;
+
+    /// <summary>Whether a block is on stable media, and no change of it is in flight.</summary>
+    public bool IsSettled(long offsetBytes) => !_pages.IsDirty(offsetBytes) && !_underWay.Exists(
+        one => one.ChangesContent && one.OffsetBytes < offsetBytes + PagePool.PageBytes &&
+            offsetBytes < one.OffsetBytes + one.LengthBytes);
+
+    /// <summary>
+    /// Called before a read shows a corrupt sector, with the read's ID; true restores the sector.
+    /// </summary>
+    public Func<ulong, long, bool>? IsExcused { get; set; }
+
+    /// <summary>
+    /// Whether a sector is corrupt because a write to it was dropped, and for no other reason.
+    /// </summary>
+    public bool IsDropped(long sector) => _dropped.Contains(sector);
 
     /// <summary>One of the next writes, once, is dropped or goes elsewhere.</summary>
     /// <param name="after">Which: 1 for the next one.</param>
@@ -94,6 +110,7 @@ internal sealed partial class SimulatedImage
     {
         for (long at = 0; at < operation.LengthBytes; at += SectorBytes)
         {
+            _ = _dropped.Add(operation.OffsetBytes + at);
             _decayed[operation.OffsetBytes + at] = operation.Bytes.IsEmpty
                 ? new byte[SectorBytes] : operation.Bytes.Slice((int)at, SectorBytes).ToArray();
         }
@@ -122,6 +139,7 @@ internal sealed partial class SimulatedImage
             byte[] sector = new byte[SectorBytes];
             _pages.Read(offsetBytes + at, sector);
             _ = _decayed.TryAdd(offsetBytes + at, sector);
+            _ = _dropped.Remove(offsetBytes + at);
         }
     }
 

@@ -144,6 +144,9 @@ internal sealed partial class SimulatedImage : INodeWatcher
         _pages.AtomicBytes = atomicBytes;
     }
 
+    /// <summary>Puts a first page on stable media.</summary>
+    public void Format(ReadOnlySpan<byte> page) => _pages.WriteThrough(0, page);
+
     public void OnProcessKilled()
     {
         for (int i = _underWay.Count - 1; i >= 0; i--)
@@ -272,6 +275,12 @@ internal sealed partial class SimulatedImage : INodeWatcher
     private int CarryRead(ImageOperation operation)
     {
         Span<byte> bytes = operation.Buffer.Span;
+        if (_decayed.Count > 0 && IsExcused is { } isExcused)
+        {
+            Mend(sector => sector >= operation.OffsetBytes &&
+                sector < operation.OffsetBytes + operation.LengthBytes && isExcused(operation.Io, sector));
+        }
+
         _pages.Read(operation.OffsetBytes, bytes);
         ReadBytes += bytes.Length;
         bool isNext = FailingReads > 0;

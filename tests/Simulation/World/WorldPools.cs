@@ -15,10 +15,8 @@ internal sealed class WorldPools : IDisposable
     private readonly List<ImagePages> _images = [];
     private readonly List<MemoryMapping> _livePages = [];
     private int _imagesInUse;
-    private readonly List<MemoryMapping> _records = [];
     private readonly List<MemoryMapping> _checksums = [];
     private int _livePagesInUse;
-    private int _recordsInUse;
     private int _checksumsInUse;
 
     /// <summary>Memory for payload.</summary>
@@ -37,7 +35,6 @@ internal sealed class WorldPools : IDisposable
 
         _imagesInUse = 0;
         _livePagesInUse = 0;
-        _recordsInUse = 0;
         _checksumsInUse = 0;
         Memory.Reset();
         Clock.Reset();
@@ -69,7 +66,7 @@ internal sealed class WorldPools : IDisposable
         return mapping;
     }
 
-    /// <summary>Memory for pages of checksums and blocks next to them, with undefined content.</summary>
+    /// <summary>Memory for pages of checksums, or for a replica's own I/O, with undefined content.</summary>
     public MemoryMapping RentChecksums()
     {
         const int MostBytes = 1 << 20;
@@ -81,22 +78,10 @@ internal sealed class WorldPools : IDisposable
         return _checksums[_checksumsInUse++];
     }
 
-    /// <summary>Memory for one record of metadata, with undefined content.</summary>
-    public MemoryMapping RentRecord()
-    {
-        if (_recordsInUse == _records.Count)
-        {
-            _records.Add(MemoryMapping.Allocate(MetadataRecord.Bytes));
-        }
-
-        return _records[_recordsInUse++];
-    }
-
     public void Dispose()
     {
         Memory.Dispose();
         _livePages.ForEach(page => page.Dispose());
-        _records.ForEach(record => record.Dispose());
         _checksums.ForEach(pages => pages.Dispose());
     }
 }

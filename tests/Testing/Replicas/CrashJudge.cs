@@ -1,4 +1,4 @@
-using Ublk.Replication.Runtime;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 
@@ -57,11 +57,7 @@ public sealed class CrashJudge
             judge.CheckImage(image);
         }
 
-        if (found.Superblock.Options.HasFlag(StoreOptions.Checksums))
-        {
-            CheckChecksums(image, boot);
-        }
-
+        CheckChecksums(image, boot);
         return found;
     }
 

@@ -1,3 +1,4 @@
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Replica;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -24,9 +25,9 @@ public sealed class FileReplica : IReplicaEffects, IDisposable
     // A ring buffer, far larger than what is ever in flight.
     private const int BufferBytes = 8 << 20;
 
-    private readonly MemoryMapping _record = MemoryMapping.Allocate(MetadataRecord.Bytes);
+    private readonly MemoryMapping _scratch;
     private readonly MemoryMapping _buffers = MemoryMapping.Allocate(BufferBytes);
-    private readonly MemoryMapping _checksums;
+    private readonly ChecksumCacheFile _checksums;
     private readonly byte[] _head = new byte[MessageLimits.MaxListMessageBytes];
     private readonly ReplicaFiles _files;
     private readonly ReplicaLiveFile _live;
@@ -58,11 +59,11 @@ public sealed class FileReplica : IReplicaEffects, IDisposable
             Intents = new IntentPolicyOptions { MaxHotGrains = 64, MaxAheadRegions = 2, KeptPeriods = 0 },
         };
         _live = ReplicaLiveFile.Open(files.Path, Opened.State.Versions.Regions);
-        IoBuffer record = _record.Slice(0, MetadataRecord.Bytes);
-        int checksums = ReplicaMachine.MemoryForChecksums(options, pages: 0);
-        _checksums = MemoryMapping.Allocate(checksums);
+        _scratch = MemoryMapping.Allocate(ReplicaMachine.ScratchBytes(options));
+        _checksums = new ChecksumCacheFile(ReplicaFormat.CachePathOf(ReplicaFormat.LivePath(files.Path)));
         Machine = new ReplicaMachine(
-            options, Opened, _live.Page, boot, record, _checksums.Slice(0, checksums), this, Now);
+            options, Opened, _live.Page, boot, _scratch.Slice(0, (int)_scratch.LengthBytes), _checksums, this,
+            Now);
     }
 
     /// <summary>The replica's state when it was opened.</summary>
@@ -94,7 +95,7 @@ public sealed class FileReplica : IReplicaEffects, IDisposable
     {
         _live.Dispose();
         _files.Dispose();
-        _record.Dispose();
+        _scratch.Dispose();
         _buffers.Dispose();
         _checksums.Dispose();
     }
@@ -162,7 +163,11 @@ public sealed class FileReplica : IReplicaEffects, IDisposable
 
     void IReplicaEffects.SyncImage(ulong io) => _image.Add(new ImageStep(FileStep.Sync, io));
 
-    void IReplicaEffects.FoundCorrupt(long offsetBytes) => throw new NotSupportedException();
+    void IReplicaEffects.FoundCorrupt(long offsetBytes, bool isLost) => throw new NotSupportedException();
+
+    void IReplicaEffects.FoundIntact() => throw new NotSupportedException();
+
+    void IReplicaEffects.HostReadEnded(in HostRead read, int result) => throw new NotSupportedException();
 
     void IReplicaEffects.ReadChecksums(ulong io, int page, in IoBuffer buffer) =>
         Add(FileStep.Checksums, io, ChecksumFile.OffsetOf(page), buffer, isRead: true);

@@ -26,7 +26,7 @@ public sealed class RecordedFiles : ReplicaFiles
     {
         _imageBefore = UnlockedFile.ReadAll(image);
         _metadataBefore = UnlockedFile.ReadAll(ReplicaFormat.MetadataPath(image));
-        _checksumsBefore = HasChecksums ? UnlockedFile.ReadAll(ChecksumFile.PathOf(image)) : [];
+        _checksumsBefore = UnlockedFile.ReadAll(ChecksumFile.PathOf(image));
     }
 
     /// <summary>Everything that was done.</summary>
@@ -103,11 +103,8 @@ public sealed class RecordedFiles : ReplicaFiles
         string path = System.IO.Path.Combine(directory, System.IO.Path.GetFileName(Path));
         Put(path, image);
         Put(ReplicaFormat.MetadataPath(path), metadata);
-        if (HasChecksums)
-        {
-            Put(ChecksumFile.PathOf(path), After(
-                at, random, _checksumsBefore, FileStep.Checksums, FileStep.ChecksumSync));
-        }
+        Put(ChecksumFile.PathOf(path), After(
+            at, random, _checksumsBefore, FileStep.Checksums, FileStep.ChecksumSync));
 
         LeaveLivePage(ReplicaFormat.LivePath(path), random);
         return path;

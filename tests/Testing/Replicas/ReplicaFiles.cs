@@ -41,7 +41,7 @@ public class ReplicaFiles : IDisposable
 
     private readonly FileHandle _image;
     private readonly FileHandle _metadata;
-    private readonly FileHandle? _checksums;
+    private readonly FileHandle _checksums;
     private int _stepCount;
 
     /// <summary>Opens the files of a formatted replica.</summary>
@@ -50,15 +50,11 @@ public class ReplicaFiles : IDisposable
         Path = image;
         _image = FileHandle.Open(image, FileAccess.ReadWrite);
         _metadata = FileHandle.Open(ReplicaFormat.MetadataPath(image), FileAccess.ReadWrite);
-        _ = FileHandle.TryOpen(
-            ChecksumFile.PathOf(image), FileAccess.ReadWrite, OpenOptions.None, out _checksums);
+        _checksums = FileHandle.Open(ChecksumFile.PathOf(image), FileAccess.ReadWrite);
     }
 
     /// <summary>Path of the image.</summary>
     public string Path { get; }
-
-    /// <summary>Whether there is a file of checksums.</summary>
-    protected bool HasChecksums => _checksums is not null;
 
     /// <summary>Called at every point of every step.</summary>
     public Action<FileStep, StepPlace> At { get; set; } = (_, _) => { };
@@ -99,17 +95,17 @@ public class ReplicaFiles : IDisposable
 
     /// <summary>Writes a page of checksums; returns bytes or −errno.</summary>
     public virtual int WriteChecksums(long offsetBytes, ReadOnlySpan<byte> page) =>
-        Write(FileStep.Checksums, _checksums!, offsetBytes, page, isDurable: false);
+        Write(FileStep.Checksums, _checksums, offsetBytes, page, isDurable: false);
 
     /// <summary>Reads a page of checksums; returns bytes or −errno.</summary>
-    public int ReadChecksums(long offsetBytes, Span<byte> page) => _checksums!.ReadAt(page, offsetBytes);
+    public int ReadChecksums(long offsetBytes, Span<byte> page) => _checksums.ReadAt(page, offsetBytes);
 
     /// <summary>Brings the checksums to stable media; returns 0 or −errno.</summary>
     public virtual int SyncChecksums()
     {
         Step(FileStep.ChecksumSync, StepPlace.Before);
         Step(FileStep.ChecksumSync, StepPlace.Middle);
-        int result = _checksums!.Sync();
+        int result = _checksums.Sync();
         Step(FileStep.ChecksumSync, StepPlace.After);
         return result;
     }
@@ -126,7 +122,7 @@ public class ReplicaFiles : IDisposable
             file.SetLength(sizeBytes);
             file.Flush(flushToDisk: true);
             Step(FileStep.Grow, StepPlace.Middle);
-            int result = HasChecksums ? ChecksumFile.Extend(Path, before, sizeBytes) : 0;
+            int result = ChecksumFile.Extend(_checksums, before, sizeBytes);
             if (result < 0)
             {
                 return result;
@@ -155,7 +151,7 @@ public class ReplicaFiles : IDisposable
     {
         _image.Dispose();
         _metadata.Dispose();
-        _checksums?.Dispose();
+        _checksums.Dispose();
     }
 
     private void Step(FileStep step, StepPlace place) => At(step, place);

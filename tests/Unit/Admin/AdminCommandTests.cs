@@ -45,6 +45,7 @@ public sealed class AdminCommandTests
         writes         wait until 2 of 2 replicas have them on stable storage
         quorum loss    writes fail
         failover       auto: the cluster attaches it to another node if its node fails
+        scrub          never
         configuration  3
         attached       a: /dev/ublkb0, nbd://a:10809/web (serving, epoch 7)
 
@@ -114,7 +115,8 @@ public sealed class AdminCommandTests
     [InlineData("volume attach --nbd 127.0.0.1:1 --ublk web", Attached,
         "attach web {'ublk':true,'nbd':'127.0.0.1:1','takesOver':false}")]
     [InlineData("volume set web --ack durable --on-quorum-loss suspend --failover auto --quorum 1",
-        Made + "; it has --ack durable --on-quorum-loss error --failover auto --degrade never\n" +
+        Made + "; it has --ack durable --on-quorum-loss error --failover auto --degrade never " +
+        "--scrub never --checksums\n" +
         "note: a change of --ack or --on-quorum-loss does not apply to volume web until you stop its " +
         "users, detach it and attach it again",
         "set web {'acknowledges':'durable','onQuorumLoss':'suspend','failover':'auto','writeQuorum':1}")]

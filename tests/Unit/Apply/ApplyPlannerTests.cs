@@ -64,7 +64,6 @@ public sealed class ApplyPlannerTests
     [InlineData("name: web, size: 10737418752", "use whole blocks of 4096 bytes")]
     [InlineData("name: web, size: 111G", "node a has 100 GiB free; free some space")]
     [InlineData("name: web, block-size: 512", "block-size is 4096, not 512, and cannot be changed")]
-    [InlineData("name: web, checksums: false", "write 'checksums: true'")]
     [InlineData("name: web, replicas: 5", "5 replicas need as many nodes, and the cluster has 4")]
     [InlineData("name: web, nodes: [a, b, x]", "there is no node x; use a, b, c, d")]
     [InlineData("name: web, quorum: 4", "a write quorum of 4 is out of range")]

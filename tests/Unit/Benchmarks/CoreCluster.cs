@@ -1,7 +1,9 @@
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Replica;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
+using Ublk.Tests.Unit.Replication.Replica;
 using Ublk.Uring;
 using Ublk.Uring.Native;
 using Ublk.Wire.Blocks;
@@ -138,6 +140,10 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
     bool IPrimaryEffects.CanReadLocally(long offsetBytes, long lengthBytes) =>
         _replicas[0].Machine.IsCurrent(offsetBytes, lengthBytes);
 
+    bool IPrimaryEffects.CanReadDirectly(long offsetBytes, in IoBuffer buffer) => true;
+
+    void IPrimaryEffects.Repaired(in ScrubDifference difference) => throw new NotSupportedException();
+
     void IPrimaryEffects.ReadLocally(ulong read, long offsetBytes, in IoBuffer buffer) =>
         _happenings.Enqueue(new Happening(What.LocalRead, 0, read, buffer.LengthBytes, null, default));
 
@@ -236,7 +242,8 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
     {
         private readonly CoreCluster _cluster;
         private readonly int _place;
-        private readonly MemoryMapping _record = MemoryMapping.Allocate(MetadataRecord.Bytes);
+        private readonly MemoryMapping _scratch;
+        private readonly ChecksumMemory _checksums = new();
         private readonly MemoryMapping _live;
 
         public CoreReplica(CoreCluster cluster, int place, ReplicaMember member, long sizeBytes, long now)
@@ -266,8 +273,9 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
             var options = new ReplicaOptions { Volume = s_volume, BlockBytes = BlockBytes };
             var page = new LivePage<MappedLiveMemory>(new MappedLiveMemory(_live));
             var boot = new BootEntry(new Guid(1, 2, 3, new byte[8]), 0);
-            Machine = new ReplicaMachine(
-                options, opened, page, boot, _record.Slice(0, MetadataRecord.Bytes), default, this, now);
+            _scratch = MemoryMapping.Allocate(ReplicaMachine.ScratchBytes(options));
+            IoBuffer scratch = _scratch.Slice(0, (int)_scratch.LengthBytes);
+            Machine = new ReplicaMachine(options, opened, page, boot, scratch, _checksums, this, now);
         }
 
         public ReplicaMachine Machine { get; }
@@ -276,7 +284,8 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
 
         public void Dispose()
         {
-            _record.Dispose();
+            _scratch.Dispose();
+            _checksums.Dispose();
             _live.Dispose();
         }
 
@@ -297,7 +306,12 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
 
         void IReplicaEffects.SyncImage(ulong io) => Happen(What.Image, io, 0);
 
-        void IReplicaEffects.FoundCorrupt(long offsetBytes) => throw new NotSupportedException();
+        void IReplicaEffects.FoundCorrupt(long offsetBytes, bool isLost) => throw new NotSupportedException();
+
+        void IReplicaEffects.FoundIntact() => throw new NotSupportedException();
+
+        void IReplicaEffects.HostReadEnded(in HostRead read, int result) =>
+            throw new NotSupportedException();
 
         void IReplicaEffects.ReadChecksums(ulong io, int page, in IoBuffer buffer) =>
             throw new NotSupportedException();

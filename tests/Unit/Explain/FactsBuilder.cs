@@ -25,7 +25,7 @@ internal sealed record FactsBuilder(VolumeFacts Facts)
         string[] names = [.. NamesOf(Math.Max(replicas, 3))];
         var record = new VolumeRecord
         {
-            Name = "db", Id = new string('d', 32), BlockBytes = 4096, HasChecksums = true,
+            Name = "db", Id = new string('d', 32), BlockBytes = 4096, WasCreatedWithChecksums = true,
             Acknowledges = Acknowledgement.Applied, Standing = VolumeStanding.Ready,
             Replicas = [.. Enumerable.Range(1, replicas).Select(i => Member((uint)i))],
             LastReplica = (uint)replicas,

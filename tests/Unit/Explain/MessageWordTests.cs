@@ -1,6 +1,6 @@
 using Ublk.ControlPlane.Metadata;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Primary;
-using Ublk.Replication.Runtime;
 using Ublk.Wire.Blocks;
 using Ublk.Wire.Messages;
 using Xunit;
@@ -30,12 +30,13 @@ public sealed class MessageWordTests
     public void DamageIsReportedUntilTheLastBlockIsIntact()
     {
         var blocks = new CorruptBlocks();
-        Assert.True(blocks.Add(4096));
-        Assert.False(blocks.Add(8192));
+        Assert.True(blocks.Add(1));
+        Assert.True(blocks.Add(2));
+        Assert.False(blocks.Add(2));
         Assert.False(blocks.Remove(0));
-        Assert.False(blocks.Remove(4096));
+        Assert.False(blocks.Remove(1));
         Assert.Contains("byte 8192", blocks.Describe(), StringComparison.Ordinal);
-        Assert.True(blocks.Remove(8192));
+        Assert.True(blocks.Remove(2));
         Assert.Null(blocks.Describe());
     }
 }

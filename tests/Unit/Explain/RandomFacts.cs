@@ -152,7 +152,7 @@ internal sealed class RandomFacts(int[] choices)
     {
         Standing = Among(VolumeStanding.Ready, VolumeStanding.Ready, VolumeStanding.Ready,
             VolumeStanding.Creating, VolumeStanding.Deleting),
-        HasChecksums = Among(true, false),
+        WasCreatedWithChecksums = Among(true, false),
         Acknowledges = Among(Acknowledgement.Applied, Acknowledgement.Durable),
         OnQuorumLoss = Among(QuorumLossPolicy.Suspend, QuorumLossPolicy.Error),
         Failover = Among(FailoverPolicy.Manual, FailoverPolicy.Auto),

@@ -47,7 +47,7 @@ internal static class ReplicaScenarios
             Damage = "the 4 KiB at 8192 are not what was written; a scrub repairs them",
         })),
         new("damaged-without-checksums", "degraded", Healthy
-            .Record(record => record with { HasChecksums = false })
+            .Record(record => record with { WasCreatedWithChecksums = false })
             .Replica(2, replica => replica with { Damage = "3 blocks differed in the last scrub" })),
         new("stale-detached", "detached", Healthy.Detached()
             .Replica(3, replica => replica with { Stage = ReplicaStage.Behind, MissingRegions = null })),
@@ -60,7 +60,7 @@ internal static class ReplicaScenarios
         new("scrub-not-repaired-one-away", "degraded", Healthy.Away("gamma").Writer(writer => writer with
         {
             Scrub = new ScrubReport { RegionsCompared = 2048, BlocksNotRepaired = 1 },
-        }).Record(record => record with { HasChecksums = false })),
+        }).Record(record => record with { WasCreatedWithChecksums = false })),
         new("scrub-not-repaired-detached", "degraded", Healthy.Detached()
             .Record(record => record with { Damage = [new(null, "a scrub could not repair 4 KiB")] })),
         new("scrub-repaired", "healthy", Healthy.Writer(writer => writer with

@@ -41,15 +41,15 @@ public sealed class DiskCommandTests
     [Fact]
     public void PlacementLeavesOutANodeWithTheMostReplicas()
     {
-        NodeView full = Samples.Node(1, "a") with { Replicas = 128, MaxReplicas = ReplicaLimit.For(1024) };
+        NodeView full = Samples.Node(1, "a") with { Replicas = 109, MaxReplicas = ReplicaLimit.For(1024) };
         IReadOnlyList<uint> Place(NodeView first, int replicas) => Placement.Require(
             _world.State, [.. first.Rooms(), .. Samples.Node(2, "b").Rooms()], [], replicas, replicas, 4096,
             DomainSpread.Prefer);
 
         Assert.Equal([2u], Place(full, 1));
-        Assert.Equal(2, Place(full with { Replicas = 127 }, 2).Count);
+        Assert.Equal(2, Place(full with { Replicas = 108 }, 2).Count);
         Assert.Contains(
-            "has 128 replicas, the most that its limit on open files allows",
+            "has 109 replicas, the most that its limit on open files allows",
             Assert.Throws<CommandException>(() => Place(full, 2)).Message);
     }
 

@@ -36,7 +36,7 @@ public sealed class PolicyCommandTests
     public void InvalidPoliciesAreRefused() => Assert.All(
         (VolumePolicies[])
         [
-            new() { Goal = new(8, 1) }, new() { Goal = new(2, 3) }, new() { Scrub = new(0, 0, null) },
+            new() { Goal = new(8, 1) }, new() { Goal = new(2, 3) }, new() { Scrub = new(9, 0, null) },
             new() { Limits = new(-1, 0, 0) }, new() { Limits = new(0, 1, 0) },
             new() { Limits = new(0, 0, 3601) },
             new() { Local = (LocalPolicy)7 },
@@ -83,8 +83,8 @@ public sealed class PolicyCommandTests
         string[] ids = [.. Enumerable.Range(0, 70).Select(one => ClusterWorld.Hash($"{one}")[..32])];
         Assert.Equal(
             Enumerable.Range(100, 7),
-            ids.Select(id => (int)(weekly.DueMs(id, 100 * DayMs) / DayMs)).Distinct().Order());
-        long due = weekly.DueMs(ids[0], 100 * DayMs);
+            ids.Select(id => (int)(weekly.DueMs(id, 100 * DayMs)! / DayMs)).Distinct().Order());
+        long due = weekly.DueMs(ids[0], 100 * DayMs)!.Value;
         Assert.False(weekly.IsOverdue(ids[0], due + DayMs));
         Assert.True(weekly.IsOverdue(ids[0], due + DayMs + 1));
         Assert.Equal(due + (7 * DayMs), (weekly with { LastMs = due + 5000 }).DueMs(ids[0], due + 6000));

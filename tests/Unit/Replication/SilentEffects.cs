@@ -53,6 +53,8 @@ internal sealed class SilentEffects : IVolumeEffects, IBlockCompletion
 
     public bool CanReadLocally(long offsetBytes, long lengthBytes) => true;
 
+    public bool CanReadDirectly(long offsetBytes, in IoBuffer buffer) => true;
+
     public void ReadLocally(ulong read, long offsetBytes, in IoBuffer buffer) => LastRead = read;
 
     public void ReadFromPeer(

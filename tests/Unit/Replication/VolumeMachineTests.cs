@@ -70,10 +70,6 @@ public sealed class VolumeMachineTests
         Assert.False(world.Machine.MayShowLocalImage(0, 1, now: world.Machine.Replicas.LeaseUntil));
         world.Machine.OnFenced(world.Now);
         Assert.False(world.TryShowLocalImage(3));
-
-        var withChecksums = new VolumeWorld(1, 3, 2, s_small with { ChecksLocalReads = true });
-        Run(withChecksums, 500);
-        Assert.False(withChecksums.TryShowLocalImage(3));
     }
 
     [Fact]

@@ -220,6 +220,8 @@ internal sealed class VolumeWorld : IVolumeEffects, IBlockCompletion
 
     public bool CanReadLocally(long offsetBytes, long lengthBytes) => true;
 
+    public bool CanReadDirectly(long offsetBytes, in IoBuffer buffer) => true;
+
     public void ReadLocally(ulong read, long offsetBytes, in IoBuffer buffer) => Read(0, read, buffer, 0);
 
     public void ReadFromPeer(

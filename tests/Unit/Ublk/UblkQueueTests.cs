@@ -82,7 +82,7 @@ public sealed class UblkQueueTests
         FakeBlockRequest read = bench.Run(Read);
         Assert.True(read.IsDone);
         Assert.Equal(Filled(3), read.Data);
-        Assert.Equal(1, bench.Count(UblkCounter.ReadsIntoRequest));
+        Assert.Equal(0, bench.Count(UblkCounter.ReadsIntoRequest));
         Assert.Equal(1, bench.Count(UblkCounter.ReadsThroughMemory));
         Assert.Equal(0, bench.Count(UblkCounter.Errors));
         bench.AssertEndsClean();

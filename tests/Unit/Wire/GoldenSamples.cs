@@ -208,6 +208,9 @@ internal static class GoldenSamples
             s_epoch, new RequestId(83), 409_600, new Sequence(100_907), new Sequence(131_080))),
         Sample.Of("ChangedBlocks", new ChangedBlocks(
             s_epoch, new RequestId(83), 409_600, new Sequence(100_907), Lower: 0x30, Upper: 1)),
+        Sample.Of("Unverified", new Unverified(s_epoch, new RequestId(84), Lower: 0x30, Upper: 1)),
+        Sample.Of("Agreed", new Agreed(s_epoch, 409_600, Lower: 0x10, Upper: 1)),
+        Sample.Of("Damaged", new Damaged(s_epoch, 409_600)),
     ];
 
     private static Sample[] ConfigurationSamples() =>

@@ -52,6 +52,9 @@ internal sealed class RandomMessages(int seed)
         }),
         MessageKind.Holes =>
             Sample.Of($"{kind}", new Holes { Epoch = Epoch(), Id = Request(), Runs = NextHoles() }),
+        MessageKind.Unverified => Check(new Unverified(Epoch(), Request(), Bits(), Bits())),
+        MessageKind.Agreed => Check(new Agreed(Epoch(), Page(), Bits(), Bits())),
+        MessageKind.Damaged => Check(new Damaged(Epoch(), Page())),
         MessageKind.ChangesRequest =>
             Check(new ChangesRequest(Epoch(), Request(), Page(), Sequence(), Sequence())),
         MessageKind.ChangedBlocks =>

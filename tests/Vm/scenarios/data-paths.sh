@@ -48,7 +48,8 @@ life() {
     "$qublk" local show "$dev" >/tmp/show
     [[ $(value data) == "$path" && $(value errors) == 0 ]] || fail "$way: $(cat /tmp/show)"
     case $path in
-        *-buffers) (($(value readsIntoRequest) > 0 && $(value readsThroughMemory) == 0)) ;;
+        # A mirror verifies the first read of each block in its own memory.
+        *-buffers) (($(value readsIntoRequest) > 0)) && [[ $1 == mirror || $(value readsThroughMemory) == 0 ]] ;;
         *) (($(value readsIntoRequest) == 0 && $(value readsThroughMemory) > 0)) ;;
     esac || fail "$way: $(cat /tmp/show)"
     detach "$dev"

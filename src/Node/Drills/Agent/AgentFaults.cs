@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.Node.Drills.Faults;
+using Ublk.Node.Drills.History;
 using Ublk.Uring;
 
 namespace Ublk.Node.Drills.Agent;
@@ -7,9 +8,10 @@ namespace Ublk.Node.Drills.Agent;
 /// <summary>The faults that need the agent's privileges, or must outlast the daemon.</summary>
 internal static class AgentFaults
 {
-    public static IFault Of(Scenario scenario, LocalFacts local, string run) => scenario switch
+    public static IFault Of(
+        Scenario scenario, LocalFacts local, string run, DrillLoad? load) => scenario switch
     {
-        { Harm: Harm.Rot } => new RotFault(local.Image ??
+        { Harm: Harm.Rot } => new RotFault(load, local.Image ??
             throw new CommandException(ExitCode.NotFound, "this node has no image of the drill volume")),
         { Kills: true } => new KillFault(local.Daemon, run, local.DeadlineNs),
         { Harm: Harm.Freeze } => new FreezeFault(local.Daemon),

@@ -174,7 +174,8 @@ internal sealed class DrillAgent(string run, DrillConsent consent, TimeProvider 
 
     private FaultHolder Take(PeerDrillRequest request) =>
         _slot.Take(
-            request, AgentFaults.Of(request.Scenario, LocalOf(request), run), LocalOf(request).DeadlineNs);
+            request, AgentFaults.Of(request.Scenario, LocalOf(request), run, _work?.Load),
+            LocalOf(request).DeadlineNs);
 
     private async Task ForgetAsync(PeerDrillRequest request, FaultHolder holder)
     {

@@ -5,11 +5,13 @@ using Ublk.Uring.Native;
 namespace Ublk.Node.Drills.Faults;
 
 /// <summary>Changes a block that the load never uses in an image of the drill volume.</summary>
-internal sealed class RotFault(string image) : IFault
+/// <param name="load">Null if the agent has restarted since the fault began.</param>
+internal sealed class RotFault(DrillLoad? load, string image) : IFault
 {
-    public const long Offset = DrillLoad.VolumeBytes / 2;
-
+    private const long Offset = DrillLoad.ColdBlock * DrillLoad.BlockDistance;
     private const byte Rotten = 0xa5;
+
+    private Task? _read;
 
     public string UndoByHand => $"qublk volume scrub {DrillVolume.Name}";
 
@@ -29,8 +31,8 @@ internal sealed class RotFault(string image) : IFault
     public Task<string?> ProveAsync() =>
         Task.FromResult(Holds(Rotten) ? $"the image has other bytes at offset {Offset}" : null);
 
-    // Only a scrub undoes it.
-    public Task EndAsync() => Task.CompletedTask;
+    // The volume repairs what a read finds.
+    public Task EndAsync() => _read ??= load?.ReadColdAsync() ?? Task.CompletedTask;
 
     public Task<string?> ConfirmEndAsync()
     {

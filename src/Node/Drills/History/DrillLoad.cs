@@ -26,6 +26,11 @@ internal sealed class DrillLoad
 
     public const int Blocks = 512;
 
+    /// <summary>A block far from the others, which the load never uses by itself.</summary>
+    public const int ColdBlock = (int)(VolumeBytes / 2 / BlockDistance);
+
+    public const long BlockDistance = FileBytes / Blocks;
+
     private const int Clients = 8;
     private const long NodeStep = 1_000_000_000;
     private const int WritesPerFlush = 32;
@@ -102,6 +107,16 @@ internal sealed class DrillLoad
         }
     }
 
+    /// <summary>Reads <see cref="ColdBlock"/> as a client, whose answer the judge sees.</summary>
+    public async Task ReadColdAsync()
+    {
+        using ILoadPort? port = await _opening.RunAsync(OpenAsync);
+        if (port is not null)
+        {
+            _ = await RequestAsync(port, NextProcess(), RequestKind.Read, ColdBlock, _givenUp.Task);
+        }
+    }
+
     private long NextProcess() => (_options.NodeNumber * NodeStep) + Interlocked.Increment(ref _processes);
 
     // Each client has its own blocks: a block device promises nothing for requests that overlap.
@@ -164,7 +179,7 @@ internal sealed class DrillLoad
 
         Note(EventType.Invoke, value, null);
         Task<string?> request =
-            port.RunAsync(kind, block * (FileBytes / Blocks), bytes, value % WritesPerFlush == 0);
+            port.RunAsync(kind, block * BlockDistance, bytes, value % WritesPerFlush == 0);
         string? error = await Task.WhenAny(request, late) == request ? await request : "no answer";
         if (error is null)
         {

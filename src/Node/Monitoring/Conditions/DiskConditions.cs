@@ -37,8 +37,8 @@ internal static class DiskConditions
 
     public static ConditionObservation OfNewFiles(DiskView disk) => new(
         new Condition(EventKinds.DiskUnwritable, SubjectOf(disk)), disk.Problem is not null,
-        disk.Problem is null ? $"{disk.Title()} takes new files again"
-            : $"{disk.Title()} takes no new files ({disk.Problem}), so it gets no new replicas");
+        disk.Problem is null ? $"{disk.Title()} takes new replicas again"
+            : $"{disk.Title()} gets no new replicas ({disk.Problem})");
 
     public static IEnumerable<ConditionObservation> OfReplica(
         string node, VolumeRecord volume, ReplicaStatus replica)
@@ -47,7 +47,7 @@ internal static class DiskConditions
         string label = $"replica {id} of volume {volume.Name} on node {node}";
         yield return new ConditionObservation(
             new Condition(EventKinds.ReplicaDamaged, volume.Name, id), replica.Damage is not null,
-            $"{label} has corrupt data ({replica.Damage}); to repair it: qublk volume scrub {volume.Name}");
+            $"{label} has corrupt data ({replica.Damage}); see 'qublk volume explain {volume.Name}'");
 
         // A failed replica is opened again and again; only one that has caught up has recovered.
         bool hasFailed = replica.Fault is not (ReplicaFault.None or ReplicaFault.NoSpace);

@@ -23,6 +23,10 @@ internal static class MetricCatalog
     public static Metric RequestsWaiting { get; } = new(
         "qublk_requests_waiting", Gauge, "Requests that are not answered yet.", "volume", "reason");
 
+    public static Metric ZeroCopyReads { get; } = new(
+        "qublk_zero_copy_reads_total", Counter, "Reads that needed no copy; all others were verified.",
+        "volume");
+
     public static Metric Departures { get; } = new(
         "qublk_stream_departures_total", Counter,
         "Times that a replica was no longer sent the volume's writes.", "volume", "reason");
@@ -179,7 +183,7 @@ internal static class MetricCatalog
     public static IReadOnlyList<Metric> OfNode { get; } =
     [
         Requests, RequestFailures, RequestBytes, RequestDuration, RequestsWaiting, Departures,
-        DiskSyncDuration, DiskSize,
+        ZeroCopyReads, DiskSyncDuration, DiskSize,
         DiskFree, DiskPromised, NodeDiskSize, NodeDiskFree, NodeDiskPromised, NodeDiskState, ImageExtents,
         LoopBusy, GcPauses, GcCollections, CertificateExpiry,
         HasLeader, IsLeader, FailoverDuration, ScrubSuccess, DrillSuccess, Build,

@@ -141,7 +141,8 @@ internal sealed class NvmeVolume : INvmeVolume
         }
 
         BlockLimits limits =
-            VolumeTarget.LimitsOf(volume.BlockBytes, volume.HasChecksums, NvmeProtocol.QueueDepth) with
+            VolumeTarget.LimitsOf(
+                volume.BlockBytes, volume.WasCreatedWithChecksums, NvmeProtocol.QueueDepth) with
             {
                 IsReadOnly = volume.Attachment!.IsReadOnly, HasVolatileCache = !export.IsWriteThrough,
             };

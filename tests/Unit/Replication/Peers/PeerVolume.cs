@@ -151,7 +151,7 @@ internal sealed class PeerVolume : IDisposable
             Places = places,
             SizeBytes = SizeBytes,
             BlockBytes = BlockBytes,
-            HasChecksums = HasChecksums,
+            AnnouncesPages = HasChecksums,
             NextEpoch = above => EpochsRefused-- > 0
                 ? Task.FromException<Epoch>(new IOException("no metadata"))
                 : Task.FromResult(new Epoch(LastEpoch = Math.Max(above.Value, LastEpoch) + 1)),

@@ -186,7 +186,8 @@ public sealed class RegionCopyTests : IDisposable
         }
 
         _copies.OnDigests(question.Place, new Digests(
-            request.Epoch, request.Id, AnswerStatus.Ok, new Sequence(issued), digests.LengthBytes), digests);
+            request.Epoch, request.Id, AnswerStatus.Ok, new Sequence(issued), digests.LengthBytes), digests,
+            unverified: default);
         _ = _sent.Released.Remove(digests);
     }
 }

@@ -52,6 +52,10 @@ internal sealed class SentMessages : IPrimaryEffects
 
     bool IPrimaryEffects.CanReadLocally(long offsetBytes, long lengthBytes) => false;
 
+    bool IPrimaryEffects.CanReadDirectly(long offsetBytes, in IoBuffer buffer) => false;
+
+    void IPrimaryEffects.Repaired(in ScrubDifference difference) => Assert.Fail("a repair");
+
     void IPrimaryEffects.ReadLocally(ulong read, long offsetBytes, in IoBuffer buffer) =>
         Assert.Fail("a read");
 

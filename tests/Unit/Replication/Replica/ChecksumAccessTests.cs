@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Replica;
 using Ublk.Testing;
 using Ublk.Uring;
@@ -124,14 +125,14 @@ public sealed class ChecksumAccessTests : IDisposable
         bench.Access.Expect(1, 8192, 77);
         bench.Run();
         bench.State.Intents.Add(0, 1);
-        bench.Open(512);
+        bench.Open();
         bench.Ended.Clear();
         Assert.Equal(-Errno.EILSEQ, Read(bench, 8192, Block));
         Write(bench, 8704, 512, 3);
-        bench.Open(512);
+        bench.Open();
         Assert.Equal(-Errno.EILSEQ, Read(bench, 8704, 512));
         Write(bench, 8192, Block, 3);
-        bench.Open(512);
+        bench.Open();
         Assert.Equal(Block, Read(bench, 8192, Block));
     }
 
@@ -158,26 +159,20 @@ public sealed class ChecksumAccessTests : IDisposable
         Assert.Equal([(Block, right)], bad);
     }
 
-    // Under intents, what the last process wrote is unknown; a sync records that on disk.
+    // After a loss of power, a block under an intent may be newer than its stored checksum.
     [Fact]
-    public void ChecksumsOfHotGrainsAreUnknownAfterARestart()
+    public void OnlyChecksumsOfHotRegionsAreStaleAfterALossOfPower()
     {
         using var bench = new ChecksumBench(6 * PageSpan, 4096);
         Write(bench, 0, Block, 7);
         Write(bench, 5 * PageSpan, Block, 7);
         Sync(bench);
+        Write(bench, 0, Block, 8);
         bench.State.Intents.Add(0, 1);
-        bench.Open(4096);
-        Sync(bench);
-        ReadOnlySpan<uint> kept = MemoryMarshal.Cast<byte, uint>(bench.Checksums);
-        Assert.Equal(BlockChecksum.Unknown, kept[0]);
-        Assert.Equal(BlockChecksum.Unknown, kept[15]);
-        Assert.Equal(0u, kept[16]);
-        Assert.NotEqual(BlockChecksum.Unknown, kept[(int)(5 * PageSpan / Block)]);
-        bench.Image[3] ^= 1;
-        Assert.Equal(Block, Read(bench, 0, Block)); // Undetectable.
-        bench.Image[3] ^= 1;
-        Assert.Equal(-Errno.EILSEQ, Read(bench, 0, Block)); // From now on it is known.
+        bench.Open();
+        bench.Image[5 * PageSpan] ^= 1;
+        Assert.Equal(Block, Read(bench, 0, Block));
+        Assert.Equal(-Errno.EILSEQ, Read(bench, 5 * PageSpan, Block));
     }
 
     [Fact]
@@ -192,26 +187,19 @@ public sealed class ChecksumAccessTests : IDisposable
         Assert.Equal(512, Read(bench, 0, 512));
     }
 
-    // The image had changed by then: what is there may be either, also for the next process.
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void AWriteWithoutItsChecksumLeavesItsBlocksUnknown(bool isSyncedFirst)
+    [Fact]
+    public void AWriteWhoseChecksumsCannotBeReadLeavesNoWrongOnes()
     {
         using var bench = new ChecksumBench(2 * PageSpan, 512);
         Write(bench, PageSpan - Block, 2 * Block, 7);
         Sync(bench);
-        bench.Open(512);
+        bench.Open();
         Assert.Equal(512, Read(bench, PageSpan, 512)); // The second page is in memory, the first one is not.
         bench.Fails = kind => kind == ReplicaIo.ChecksumRead ? -Errno.EIO : null;
         Assert.Equal(-Errno.EIO, Write(bench, PageSpan - 512, 1024, 8));
         bench.Fails = _ => null;
-        if (isSyncedFirst)
-        {
-            Sync(bench);
-            bench.Open(512);
-        }
-
+        Sync(bench);
+        bench.Open();
         Assert.Equal(2 * Block, Read(bench, PageSpan - Block, 2 * Block));
         Assert.Empty(bench.Corrupt);
     }
@@ -230,15 +218,14 @@ public sealed class ChecksumAccessTests : IDisposable
     [Theory]
     [InlineData(nameof(ReplicaIo.ChecksumWrite))]
     [InlineData(nameof(ReplicaIo.ChecksumSync))]
-    [InlineData(nameof(ReplicaIo.Sync))]
     public void ASyncFailsWithAnyPartOfIt(string kind)
     {
         using var bench = new ChecksumBench(PageSpan, 4096);
         Write(bench, 0, Block, 7);
         bench.Fails = io => io == Enum.Parse<ReplicaIo>(kind) ? -Errno.ENOSPC : null;
-        bench.Access.Sync(ReplicaContext.Name(ReplicaIo.Sync));
+        bench.Access.Sync.WhenSynced(() => Assert.Fail("the checksums count as durable"));
         bench.Run();
-        Assert.Equal((ReplicaContext.Name(ReplicaIo.Sync), -Errno.ENOSPC), bench.Ended.Dequeue());
+        Assert.True(bench.Access.HasFailed);
     }
 
     // This can happen without a sync: pages are also written when they are evicted.
@@ -250,7 +237,7 @@ public sealed class ChecksumAccessTests : IDisposable
         Assert.False(bench.Access.HasFailed);
         for (int page = 0; page < 6; page++)
         {
-            bench.Access.Write(1, page * PageSpan, Buffer(0, Block));
+            bench.Access.Write(1, page * PageSpan, Buffer(0, Block), checksums: null);
             bench.Run();
         }
 
@@ -269,12 +256,12 @@ public sealed class ChecksumAccessTests : IDisposable
         for (int i = 0; i < 200; i++)
         {
             long offset = i * 97L % 12000 * 512;
-            bench.Access.Write(1, offset, Buffer(0, 2048));
+            bench.Access.Write(1, offset, Buffer(0, 2048), checksums: null);
             bench.Access.Read(2, offset, Buffer(1, 8192));
             bench.Access.Zero(3, offset, 1024, keepsSpace: false);
             if (i % 16 == 0)
             {
-                bench.Access.Sync(ReplicaContext.Name(ReplicaIo.Sync));
+                bench.Access.Sync.Want();
             }
 
             bench.Run();
@@ -303,7 +290,7 @@ public sealed class ChecksumAccessTests : IDisposable
             case <= 2:
                 random.NextBytes(buffer.Span);
                 buffer.Span.CopyTo(model.AsSpan((int)offset));
-                bench.Access.Write(io, offset, buffer);
+                bench.Access.Write(io, offset, buffer, checksums: null);
                 break;
             default:
                 expected.Add(io, model.AsSpan((int)offset, buffer.LengthBytes).ToArray());
@@ -316,7 +303,7 @@ public sealed class ChecksumAccessTests : IDisposable
     {
         IoBuffer buffer = Buffer(0, length);
         buffer.Span.Fill(value);
-        bench.Access.Write(ReplicaContext.Name(ReplicaIo.Operation), offset, buffer);
+        bench.Access.Write(ReplicaContext.Name(ReplicaIo.Operation), offset, buffer, checksums: null);
         bench.Run();
         return bench.Ended.Dequeue().Result;
     }
@@ -330,8 +317,8 @@ public sealed class ChecksumAccessTests : IDisposable
 
     private static void Sync(ChecksumBench bench)
     {
-        bench.Access.Sync(ReplicaContext.Name(ReplicaIo.Sync));
+        bench.Access.Sync.Want();
         bench.Run();
-        Assert.Equal(0, bench.Ended.Dequeue().Result);
+        Assert.False(bench.Access.Sync.HasWork || bench.Access.HasFailed);
     }
 }

@@ -1,3 +1,4 @@
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Replica;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -14,10 +15,10 @@ internal sealed class ChecksumBench : IReplicaEffects, IDisposable
 {
     public const int Block = 4096;
 
-    private const int Operations = 16;
-    private const int Pages = 4;
-
-    private readonly MemoryMapping _memory;
+    private readonly ChecksumMemory _cache = new();
+    private readonly MemoryMapping _scratch, _live;
+    private readonly OpenedReplica _opened;
+    private readonly ReplicaContext _context;
     private readonly List<Step> _steps = new(64);
 
     /// <summary>A volume of zeros.</summary>
@@ -26,19 +27,30 @@ internal sealed class ChecksumBench : IReplicaEffects, IDisposable
     {
         Image = new byte[sizeBytes];
         Checksums = new byte[(sizeBytes + (4 << 20) - 1) / (4 << 20) * Block];
-        State = new MetadataState(sizeBytes);
-        int bytes = ChecksumAccess.ScratchBytes(blockBytes, Operations) + Pages * Block;
-        _memory = MemoryMapping.Allocate(bytes);
-        Open(blockBytes);
+        OpenedReplica plain = ReplicaBench.New(sizeBytes);
+        _opened = plain with { Superblock = plain.Superblock with { Options = StoreOptions.Checksums } };
+        var options =
+            new ReplicaOptions { Volume = new(7), BlockBytes = blockBytes, MaxImageOperations = 16 };
+        _scratch = MemoryMapping.Allocate(ReplicaMachine.ScratchBytes(options));
+        _live = MemoryMapping.Allocate(LivePageLayout.BytesOf(State.Versions.Regions));
+
+        // Its file has no generation, so it writes nothing to the ring.
+        _context = new ReplicaContext
+        {
+            Options = options, Superblock = _opened.Superblock, Effects = this,
+            Log = new MetadataLog(State, _opened.Layout, _opened.Position, _scratch.Slice(0, Block), null!),
+            Live = new LivePage<MappedLiveMemory>(new MappedLiveMemory(_live)),
+        };
+        Open();
     }
 
     public byte[] Image { get; }
 
     public byte[] Checksums { get; }
 
-    public MetadataState State { get; }
+    public MetadataState State => _opened.State;
 
-    public ChecksumAccess Access { get; private set; } = null!;
+    public ReplicaChecksums Access { get; private set; } = null!;
 
     /// <summary>Completions, in order.</summary>
     public Queue<(ulong Io, int Result)> Ended { get; } = new(64);
@@ -54,20 +66,16 @@ internal sealed class ChecksumBench : IReplicaEffects, IDisposable
     /// <summary>Called during every completion.</summary>
     public Action<ulong, int> OnEnded { get; set; } = (_, _) => { };
 
-    /// <summary>The next process: what is in memory only is gone.</summary>
-    public void Open(int blockBytes)
+    /// <summary>The next process, after a loss of power: the cached checksums are gone.</summary>
+    public void Open()
     {
         _steps.Clear();
-        Access = new ChecksumAccess(
-            this, State, blockBytes, _memory.Slice(0, (int)_memory.LengthBytes), Operations,
-            isSynced: _ => false)
+        IoBuffer scratch = _scratch.Slice(Block, ReplicaChecksums.ScratchBytes(_context.Options));
+        _context.Checksums = Access = new ReplicaChecksums(_context, _opened, _cache, scratch, (io, result) =>
         {
-            OnEnded = (io, result) =>
-            {
-                OnEnded(io, result);
-                Ended.Enqueue((io, result));
-            },
-        };
+            OnEnded(io, result);
+            Ended.Enqueue((io, result));
+        });
     }
 
     /// <summary>Ends one operation of the files.</summary>
@@ -78,18 +86,25 @@ internal sealed class ChecksumBench : IReplicaEffects, IDisposable
         _steps.RemoveAt(at);
         int result = Fails(ReplicaContext.KindOf(step.Io)) ?? Carry(step);
         Access.Complete(step.Io, result);
+        Access.Step();
     }
 
     /// <summary>Ends everything, the oldest first.</summary>
     public void Run()
     {
+        Access.Step();
         while (_steps.Count > 0)
         {
             End(0);
         }
     }
 
-    public void Dispose() => _memory.Dispose();
+    public void Dispose()
+    {
+        _cache.Dispose();
+        _scratch.Dispose();
+        _live.Dispose();
+    }
 
     void IReplicaEffects.WriteImage(ulong io, long offsetBytes, in IoBuffer bytes) =>
         _steps.Add(new Step(Image, true, io, offsetBytes, bytes.LengthBytes, bytes));
@@ -110,7 +125,13 @@ internal sealed class ChecksumBench : IReplicaEffects, IDisposable
 
     void IReplicaEffects.SyncChecksums(ulong io) => _steps.Add(new Step(Checksums, true, io, 0, 0, default));
 
-    void IReplicaEffects.FoundCorrupt(long offsetBytes) => Corrupt.Add(offsetBytes);
+    void IReplicaEffects.FoundCorrupt(long offsetBytes, bool isLost) => Corrupt.Add(offsetBytes);
+
+    void IReplicaEffects.FoundIntact()
+    {
+    }
+
+    void IReplicaEffects.HostReadEnded(in HostRead read, int result) => throw new NotSupportedException();
 
     void IReplicaEffects.WriteMetadata(long offsetBytes, in IoBuffer record) =>
         throw new NotSupportedException();

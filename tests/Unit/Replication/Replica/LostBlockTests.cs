@@ -1,4 +1,4 @@
-using Ublk.Replication.Replica;
+using Ublk.Replication.Checksums;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Replication.Replica;

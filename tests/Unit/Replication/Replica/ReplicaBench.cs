@@ -1,3 +1,4 @@
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Replica;
 using Ublk.Replication.Store;
 using Ublk.Uring;
@@ -23,7 +24,8 @@ internal sealed class ReplicaBench : IReplicaEffects, IDisposable
 
     private readonly MemoryMapping _memory =
         MemoryMapping.Allocate(2 * BlockBytes + MessageLimits.MaxPayloadBytes);
-    private readonly MemoryMapping _live;
+    private readonly MemoryMapping _live, _scratch;
+    private readonly ChecksumMemory _checksums = new();
     private readonly Queue<(ulong Io, int Result)> _image = new(4096);
     private readonly byte[] _head = new byte[MessageLimits.MaxListMessageBytes];
     private readonly Superblock _superblock;
@@ -43,8 +45,9 @@ internal sealed class ReplicaBench : IReplicaEffects, IDisposable
         var options = new ReplicaOptions { Volume = s_volume, BlockBytes = BlockBytes };
         var page = new LivePage<MappedLiveMemory>(new MappedLiveMemory(_live));
         var boot = new BootEntry(new Guid(1, 2, 3, new byte[8]), 0);
+        _scratch = MemoryMapping.Allocate(ReplicaMachine.ScratchBytes(options));
         Machine = new ReplicaMachine(
-            options, opened, page, boot, _memory.Slice(0, MetadataRecord.Bytes), default, this, 0);
+            options, opened, page, boot, _scratch.Slice(0, (int)_scratch.LengthBytes), _checksums, this, 0);
         Run();
     }
 
@@ -92,6 +95,8 @@ internal sealed class ReplicaBench : IReplicaEffects, IDisposable
     public void Dispose()
     {
         _memory.Dispose();
+        _scratch.Dispose();
+        _checksums.Dispose();
         _live.Dispose();
     }
 
@@ -204,7 +209,11 @@ internal sealed class ReplicaBench : IReplicaEffects, IDisposable
 
     void IReplicaEffects.SyncImage(ulong io) => _image.Enqueue((io, 0));
 
-    void IReplicaEffects.FoundCorrupt(long offsetBytes) => throw new NotSupportedException();
+    void IReplicaEffects.FoundCorrupt(long offsetBytes, bool isLost) => throw new NotSupportedException();
+
+    void IReplicaEffects.FoundIntact() => throw new NotSupportedException();
+
+    void IReplicaEffects.HostReadEnded(in HostRead read, int result) => throw new NotSupportedException();
 
     void IReplicaEffects.ReadChecksums(ulong io, int page, in IoBuffer buffer) =>
         throw new NotSupportedException();

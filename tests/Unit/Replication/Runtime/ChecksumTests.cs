@@ -1,3 +1,4 @@
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.State;
@@ -11,7 +12,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Replication.Runtime;
 
 /// <summary>
-/// Volumes with checksums over real files that are silently corrupted: the host never sees the corrupt bytes,
+/// Volumes over real files that are silently corrupted: the host never sees the corrupt bytes,
 /// and they are repaired from an intact replica.
 /// </summary>
 public sealed class ChecksumTests
@@ -26,7 +27,7 @@ public sealed class ChecksumTests
     [InlineData(3)]
     public void WrittenDataIsReadBackAfterEveryRestart(int replicas)
     {
-        using var volume = new LocalVolume(replicas, sizeBytes: (12 << 20) + 1536, hasChecksums: true);
+        using var volume = new LocalVolume(replicas, sizeBytes: (12 << 20) + 1536);
         var random = new Random(replicas);
         for (int life = 0; life < 3; life++)
         {
@@ -45,7 +46,7 @@ public sealed class ChecksumTests
     [Fact]
     public void WritesOfPartsOfBlocksAtOnce()
     {
-        using LocalVolume volume = new LocalVolume(hasChecksums: true).Start();
+        using LocalVolume volume = new LocalVolume().Start();
         var random = new Random(3);
         for (int round = 0; round < 20; round++)
         {
@@ -203,7 +204,7 @@ public sealed class ChecksumTests
     [Fact]
     public void ImportedBytesBecomeKnown()
     {
-        using var volume = new LocalVolume(hasChecksums: true);
+        using var volume = new LocalVolume();
         new Random(6).NextBytes(volume.Model);
         File.WriteAllBytes(volume.Images[2], volume.Model);
         volume.Format(2, ImageContent.Imported);
@@ -224,7 +225,7 @@ public sealed class ChecksumTests
     [Fact]
     public void AVolumeGrowsWithItsChecksums()
     {
-        using LocalVolume volume = new LocalVolume(hasChecksums: true).Start();
+        using LocalVolume volume = new LocalVolume().Start();
         var random = new Random(12);
         volume.Work(random, 30);
         volume.Grow((18 << 20) + 512);
@@ -248,12 +249,11 @@ public sealed class ChecksumTests
     }
 
     [Fact]
-    public void AllReplicasMustHaveChecksumsOrNone()
+    public void AllReplicasMustVerifyEveryReadOrNone()
     {
         using var volume = new LocalVolume(hasChecksums: true);
         volume.HasChecksums = false;
         volume.Format(1, ImageContent.Replacement);
-        Assert.False(File.Exists(ChecksumFile.PathOf(volume.Images[1])));
         var refused = Assert.Throws<ReplicaStoreException>(() => LocalVolumeFiles.Open(volume.Options));
         Assert.Equal(ReplicaStoreError.WrongReplica, refused.Error);
         Assert.Contains($"{volume.Images[1]} does not", refused.Message, StringComparison.Ordinal);
@@ -261,15 +261,52 @@ public sealed class ChecksumTests
     }
 
     [Fact]
-    public void ReadsGoThroughMemoryInWholeBlocks()
+    public void TheFileOfChecksumsIsLocked()
     {
-        using LocalVolume volume = new LocalVolume(hasChecksums: true).Start();
-        Assert.True(volume.Target.HasChecksums);
-        Assert.False(volume.Target.Limits.ReadsIntoRegistered);
-        Assert.True(volume.Target.Limits.PhysicalBlockBytes >= Block);
-        Assert.Equal(LocalVolume.BlockBytes, volume.Target.Limits.LogicalBlockBytes);
+        using LocalVolume volume = new LocalVolume().Start();
         Assert.Throws<BlockImageException>(() => BlockImage.Open(
             ChecksumFile.PathOf(volume.Images[0]), readOnly: false, DirectMode.Off));
+    }
+
+    [Fact]
+    public void WhatAReadFindsIsRepairedWithoutAScrub()
+    {
+        using LocalVolume volume = Filled(replicas: 3);
+        volume.Target.OnRepaired = _differences.Add;
+        Damage(volume, place: 0, 5 * Block + 17);
+        volume.Check(5 * Block, Block);
+        volume.Loop.Until(() => _differences.Count > 0 && volume.Target.Status()[0].Damage is null);
+        Assert.Equal([new(5 * Block, Block, ReplicaMask.Of(0), ScrubOutcome.Repaired)], _differences);
+        volume.Stop();
+        volume.AssertIdentical();
+    }
+
+    // One replica has rotted before there were checksums. The majority decides, and checksums guard the rest.
+    [Fact]
+    public async Task ReplicasOfThePreviousReleaseGetChecksumsInUse()
+    {
+        using var volume = new LocalVolume { IsForPreviousRelease = true };
+        new Random(6).NextBytes(volume.Model);
+        for (int place = 0; place < volume.Images.Length; place++)
+        {
+            volume.Format(place, ImageContent.New, isImageMade: true);
+        }
+
+        Array.ForEach(volume.Images, image => File.WriteAllBytes(image, volume.Model));
+        Damage(volume, place: 0, 7 * Block);
+        volume.Start();
+        volume.Loop.Until(() => volume.Images.All(image => File.Exists(ChecksumFile.PathOf(image))));
+        volume.Write(1 << 20, 512, new Random(7));
+        volume.UntilInSync();
+        Assert.True(volume.Target.LacksChecksums);
+        Assert.Equal(1, (await Scrub(volume)).BlocksRepaired);
+        volume.Loop.Until(() => !volume.Target.LacksChecksums);
+        volume.Stop();
+        Damage(volume, place: 0, 9 * Block);
+        Assert.Equal((1, 0), (ScanOf(volume, 0).Damaged, ScanOf(volume, 0).Unknown));
+        volume.Start();
+        volume.UntilInSync();
+        volume.CheckAll();
     }
 
     // If checksum pages cannot be written, the disk counts as failed. The replica recovers when reopened.
@@ -292,7 +329,7 @@ public sealed class ChecksumTests
 
     private static LocalVolume Filled(int replicas)
     {
-        LocalVolume volume = new LocalVolume(replicas, hasChecksums: true).Start();
+        LocalVolume volume = new LocalVolume(replicas).Start();
         var random = new Random(replicas);
         volume.Write(0, 64 << 10, random);
         volume.Write(1 << 20, 64 << 10, random);

@@ -1,5 +1,3 @@
-using System.Runtime.CompilerServices;
-using Ublk.Replication.Runtime;
 using Ublk.Tests.Unit.Uring;
 using Xunit;
 
@@ -9,27 +7,15 @@ namespace Ublk.Tests.Unit.Replication.Runtime;
 public sealed class IdleChecksumTests
 {
     [Fact]
-    public void OnlyWrittenPagesAreFreedAndTheyComeBack()
+    public void TheCacheIsFreedAndComesBack()
     {
-        using LocalVolume volume = new LocalVolume(1, hasChecksums: true).Start();
-        ReplicaDriver driver = ReplicasOf(volume.Target)[0].Driver!;
-        uint? AfterAMinute()
-        {
-            driver.TrimIfIdle(volume.Loop.NowNs);
-            driver.TrimIfIdle(volume.Loop.NowNs + 60_000_000_000);
-            return driver.Machine.Checksums!.Peek(0);
-        }
-
+        using LocalVolume volume = new LocalVolume(1).Start();
+        bool IsCached() => Directory.GetFiles(volume.LiveDirectory, "*.qcache").Length > 0;
         volume.Write(0, 64 << 10, new Random(1));
-        uint? changed = AfterAMinute();
-        Assert.NotNull(changed);
+        Assert.True(IsCached());
         volume.Flush();
-        volume.Loop.Until(() => driver.IsQuiet);
-        Assert.Null(AfterAMinute());
+        volume.Loop.Until(() => !IsCached());
         volume.CheckAll();
-        Assert.Equal(changed, driver.Machine.Checksums!.Peek(0));
+        Assert.True(IsCached());
     }
-
-    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_replicas")]
-    private static extern ref LocalReplica[] ReplicasOf(MirrorTarget target);
 }

@@ -57,8 +57,11 @@ internal sealed class LocalVolume : IDisposable, IBlockCompletion
 
     public int WriteQuorum { get; set; }
 
-    /// <summary>Whether replicas are formatted with checksums.</summary>
+    /// <summary>Whether replicas are formatted with --checksums.</summary>
     public bool HasChecksums { get; set; }
+
+    /// <summary>Whether replicas are formatted as release 0.5 did it.</summary>
+    public bool IsForPreviousRelease { get; set; }
 
     public string LiveDirectory => Path.Combine(_directory.Root, "live");
 
@@ -87,6 +90,7 @@ internal sealed class LocalVolume : IDisposable, IBlockCompletion
             SizeBytes = SizeBytes,
             LogicalBlockBytes = BlockBytes,
             Options = HasChecksums ? StoreOptions.Checksums : StoreOptions.None,
+            IsForPreviousRelease = IsForPreviousRelease,
             Overwrite = true,
         });
     }

@@ -1,5 +1,6 @@
 using Ublk.Replication.Primary;
 using Ublk.Replication.State;
+using Ublk.Replication.Store;
 using Ublk.Tests.Unit.Uring;
 using Ublk.Uring.Native;
 using Xunit;
@@ -57,7 +58,11 @@ public sealed class ScrubTests
     public async Task WithoutAMajorityNothingIsChanged()
     {
         using LocalVolume volume = Filled(replicas: 2);
+        volume.UntilCold();
+        volume.Stop();
+        Array.ForEach(volume.Images, ChecksumFile.Remove);
         Damage(volume, place: 1, 3 * Block);
+        volume.Start().UntilInSync();
         ScrubReport report = await Scrub(volume);
         Assert.Equal(
             new ScrubDifference(3 * Block, Block, new ReplicaMask(0b11), ScrubOutcome.NoMajority),
@@ -68,11 +73,12 @@ public sealed class ScrubTests
     }
 
     [Fact]
-    public async Task AVolumeOfOneHasNothingToCompare()
+    public async Task AVolumeOfOneIsComparedWithItsChecksums()
     {
         using LocalVolume volume = Filled(replicas: 1);
+        Damage(volume, place: 0, 3 * Block);
         ScrubReport report = await Scrub(volume);
-        Assert.Equal((0, 16), (report.RegionsCompared, report.RegionsNotCompared));
+        Assert.Equal((16, 1), (report.RegionsCompared, report.BlocksNotRepaired));
         volume.Stop();
     }
 

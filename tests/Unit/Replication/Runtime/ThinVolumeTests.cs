@@ -1,5 +1,5 @@
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Primary;
-using Ublk.Replication.Runtime;
 using Ublk.Replication.State;
 using Ublk.Replication.Store;
 using Ublk.Tests.Unit.Uring;
@@ -16,13 +16,11 @@ public sealed class ThinVolumeTests
     private const int MiB = 1 << 20, Block = 4096;
 
     // Each discard leaves another version, so the holes are more runs than one message takes.
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void AReplacementGetsOnlyTheRegionsWithData(bool hasChecksums)
+    [Fact]
+    public void AReplacementGetsOnlyTheRegionsWithData()
     {
         const int Regions = MessageLimits.MaxHoleRuns + 20;
-        using var volume = new LocalVolume(sizeBytes: Regions * MiB, hasChecksums: hasChecksums).Start();
+        using var volume = new LocalVolume(sizeBytes: Regions * MiB).Start();
         for (int region = 10; region < Regions; region++)
         {
             volume.Zero(BlockOperation.Discard, region * MiB, MiB);
@@ -39,7 +37,7 @@ public sealed class ThinVolumeTests
     [Fact]
     public void AHoleWithTheChecksumOfDataIsNotCopied()
     {
-        using LocalVolume volume = new LocalVolume(hasChecksums: true).Start();
+        using LocalVolume volume = new LocalVolume().Start();
         volume.Write(0, Block, new Random(1)); // The sample of the image's guard.
         volume.Flush();
         volume.UntilCold();
@@ -78,7 +76,7 @@ public sealed class ThinVolumeTests
     public void ARegionThatIsReportedAsCorruptIsRead()
     {
         var corrupt = new CorruptBlocks();
-        _ = corrupt.Add(3 * MiB + Block);
+        _ = corrupt.Add(3 * MiB / Block + 1);
         Assert.Equal(
             [new VersionRun(0, 3, default), new VersionRun(4, 4, default)],
             corrupt.LeaveOut(new RegionRuns([new VersionRun(0, 8, default)])).Runs.ToArray());

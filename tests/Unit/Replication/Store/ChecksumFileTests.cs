@@ -1,4 +1,4 @@
-using Ublk.Replication.Replica;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Store;
 using Ublk.Tests.Unit.Uring;
 using Ublk.Uring;
@@ -8,7 +8,7 @@ using Xunit;
 
 namespace Ublk.Tests.Unit.Replication.Store;
 
-/// <summary>The file of checksums: made with the replica, refused when it is not that replica's.</summary>
+/// <summary>The file of checksums: made with the replica, replaced when it is not that replica's.</summary>
 public sealed class ChecksumFileTests : IDisposable
 {
     private const long Size = (40L << 20) + 512;
@@ -33,7 +33,8 @@ public sealed class ChecksumFileTests : IDisposable
     {
         byte[] header = new byte[ChecksumFile.PageBytes];
         Array.Fill(header, (byte)0x77);
-        ChecksumFile.EncodeHeader(header, new Incarnation(new UInt128(0xC400_0000_0000_0000, 4)));
+        ChecksumFile.EncodeHeader(
+            header, new Incarnation(new UInt128(0xC400_0000_0000_0000, 4)), generation: 0);
         Assert.Equal(
             "55424C4B53554D31" + "0100" + "0000" + "50612616" + // magic, version, checksum
             "C4000000000000000000000000000004" + "00100000" + "01000000", // incarnation, block, algorithm
@@ -53,11 +54,11 @@ public sealed class ChecksumFileTests : IDisposable
     }
 
     [Theory]
-    [InlineData(ImageContent.New, false, 0)]
-    [InlineData(ImageContent.Imported, true, 0xFF)]
-    [InlineData(ImageContent.Replacement, true, 0xFF)]
-    [InlineData(ImageContent.Replacement, false, 0)]
-    public void InitialChecksumsDependOnTheImagesContent(ImageContent content, bool exists, byte expected)
+    [InlineData(ImageContent.New, false, ChecksumsEntry.AllRegions)]
+    [InlineData(ImageContent.Imported, true, 0u)]
+    [InlineData(ImageContent.Replacement, true, 0u)]
+    [InlineData(ImageContent.Replacement, false, ChecksumsEntry.AllRegions)]
+    public void InitialChecksumsDependOnTheImagesContent(ImageContent content, bool exists, uint filled)
     {
         if (exists)
         {
@@ -68,21 +69,19 @@ public sealed class ChecksumFileTests : IDisposable
         byte[] bytes = File.ReadAllBytes(_file);
         Assert.Equal(Length, bytes.Length);
         Assert.Equal(Length, ChecksumFile.LengthOf(Size));
-        Assert.Equal(-1, bytes.AsSpan(ChecksumFile.PageBytes).IndexOfAnyExcept(expected));
-        Assert.True(Load().Superblock.Options.HasFlag(StoreOptions.Checksums));
+        Assert.Equal(-1, bytes.AsSpan(ChecksumFile.PageBytes).IndexOfAnyExcept((byte)0));
+        Assert.Equal(filled, Load().State.Checksums?.FilledRegions);
         Assert.Equal(
             $"{_image} {ReplicaFormat.MetadataPath(_image)} {_file}",
             string.Join(' ', Directory.GetFiles(_directory.Root).Order(StringComparer.Ordinal)));
     }
 
     [Fact]
-    public void AFormatWithoutChecksumsRemovesTheirFile()
+    public void AFormatForThePreviousReleaseMakesNoFile()
     {
-        Format(ImageContent.New);
-        File.WriteAllBytes(_file + ".new", [1]); // Another format was cut short.
-        Format(ImageContent.Replacement, StoreOptions.None);
+        Format(ImageContent.Replacement, isForPreviousRelease: true);
         Assert.Equal(2, Directory.GetFiles(_directory.Root).Length);
-        Assert.Equal(StoreOptions.None, Load().Superblock.Options);
+        Assert.False(Load().KeepsChecksums);
         Format(ImageContent.Replacement);
         Assert.Equal(3, Directory.GetFiles(_directory.Root).Length);
     }
@@ -110,33 +109,41 @@ public sealed class ChecksumFileTests : IDisposable
     }
 
     [Fact]
-    public void AFileThatIsNotThereIsRefused()
+    public void AFileThatIsNotThereIsReplaced()
     {
         Format(ImageContent.New);
         File.Delete(_file);
-        Refuse(ReplicaStoreError.Damaged, "does not exist", "--replacement");
+        AssertReplaced("does not exist");
     }
 
     [Fact]
-    public void AFileOfAnotherFormatIsRefused()
+    public void AFileOfAnotherFormatIsReplaced()
     {
         Format(ImageContent.New);
         byte[] before = File.ReadAllBytes(_file);
         Format(ImageContent.Replacement, incarnation: 5);
         File.WriteAllBytes(_file, before);
-        Refuse(ReplicaStoreError.WrongReplica, "another replica", "--replacement");
+        AssertReplaced("another replica");
     }
 
     [Theory]
-    [InlineData(0, ReplicaStoreError.Damaged, "no checksum file header")]
-    [InlineData(12, ReplicaStoreError.Damaged, "damaged header")]
-    [InlineData(20, ReplicaStoreError.Damaged, "damaged header")]
-    [InlineData(4095, ReplicaStoreError.Damaged, "damaged header")]
-    public void ADamagedHeaderIsRefused(int at, ReplicaStoreError error, string words)
+    [InlineData(0)]
+    [InlineData(12)]
+    [InlineData(20)]
+    [InlineData(4095)]
+    public void AFileWithADamagedHeaderIsReplaced(int at)
     {
         Format(ImageContent.New);
         Change(bytes => bytes[at] ^= 1);
-        Refuse(error, words, "--replacement");
+        AssertReplaced("damaged header");
+    }
+
+    [Fact]
+    public void AFileOfAnotherTimeIsReplaced()
+    {
+        Format(ImageContent.New);
+        Change(bytes => ChecksumFile.EncodeHeader(bytes, new Incarnation(4), generation: 9));
+        AssertReplaced("older or newer");
     }
 
     [Theory]
@@ -151,7 +158,7 @@ public sealed class ChecksumFileTests : IDisposable
             bytes[at]++;
             StoreBytes.SetCrc(bytes.AsSpan(0, ChecksumFile.PageBytes), 12);
         });
-        Refuse(ReplicaStoreError.Newer, "later version", "use that version");
+        Assert.Equal(ReplicaStoreError.Newer, Assert.Throws<ReplicaStoreException>(Open).Error);
     }
 
     [Theory]
@@ -160,8 +167,7 @@ public sealed class ChecksumFileTests : IDisposable
     [InlineData(4096)]
     [InlineData(Length - 1)]
     [InlineData(Length - 4096)]
-    [InlineData(Length + 1)]
-    public void AWrongLengthIsRefused(int length)
+    public void AShortFileIsReplaced(int length)
     {
         Format(ImageContent.New);
         using (FileStream file = File.OpenWrite(_file))
@@ -169,65 +175,52 @@ public sealed class ChecksumFileTests : IDisposable
             file.SetLength(length);
         }
 
-        Assert.Contains(_file, Assert.Throws<ReplicaStoreException>(Load).Message, StringComparison.Ordinal);
-        Assert.Throws<ReplicaStoreException>(() => ReplicaStore.Inspect(_image, s_boot));
+        AssertReplaced(_file);
     }
 
     [Fact]
     public void GrowthAppendsPagesAndKeepsExistingChecksums()
     {
-        File.WriteAllBytes(_image, new byte[Size]);
-        Format(ImageContent.Replacement);
-        Assert.Equal(0, ChecksumFile.Extend(_image, Size, 43L << 20));
-        Assert.Equal(Length, new FileInfo(_file).Length);
-        Assert.Equal(0, ChecksumFile.MakeRoom(_image, 43L << 20, out long former));
-        Assert.Equal(0, former);
-        Assert.Equal(0, ChecksumFile.MakeRoom(_image, 52L << 20, out former));
-        Assert.Equal(Length, former);
-        Check(13);
-        Assert.Equal(0, ChecksumFile.GiveBack(_image, former));
-        Assert.Equal(Length, new FileInfo(_file).Length);
-        Assert.Equal(0, ChecksumFile.Extend(_image, Size, 52L << 20));
-        Assert.NotNull(Load()); // As if a crash came before the size was recorded.
-        Check(13);
+        Format(ImageContent.New);
+        Change(bytes => bytes.AsSpan(ChecksumFile.PageBytes).Fill(7));
+        Extend(52L << 20);
+        Assert.Null(Open().NewChecksums); // As if a crash came before the size was recorded.
         Change(bytes => bytes[^1] = 5);
-        Assert.Equal(0, ChecksumFile.Extend(_image, Size, 64L << 20));
-        Check(16);
-        File.Delete(_file);
-        Assert.Equal(-Errno.ENOENT, ChecksumFile.Extend(_image, Size, 64L << 20));
+        Extend(64L << 20);
 
-        void Check(int pages)
+        void Extend(long sizeBytes)
         {
+            using FileHandle file = FileHandle.Open(_file, FileAccess.ReadWrite);
+            Assert.Equal(0, ChecksumFile.Extend(file, Size, sizeBytes));
             byte[] bytes = File.ReadAllBytes(_file);
-            Assert.Equal((1 + pages) * ChecksumFile.PageBytes, bytes.Length);
-            Assert.Equal(-1, bytes.AsSpan(ChecksumFile.PageBytes, Length - ChecksumFile.PageBytes)
-                .IndexOfAnyExcept((byte)0xFF));
+            Assert.Equal(ChecksumFile.LengthOf(sizeBytes), bytes.Length);
+            Assert.Equal(-1, bytes.AsSpan(ChecksumFile.PageBytes..Length).IndexOfAnyExcept((byte)7));
             Assert.Equal(-1, bytes.AsSpan(Length).IndexOfAnyExcept((byte)0));
         }
     }
 
-    private void Refuse(ReplicaStoreError error, params string[] words)
+    private void AssertReplaced(string words)
     {
-        foreach (Func<object> open in (Func<object>[])[Load, () => ReplicaStore.Inspect(_image, s_boot)])
-        {
-            ReplicaStoreException thrown = Assert.Throws<ReplicaStoreException>(open);
-            Assert.Equal(error, thrown.Error);
-            Assert.Contains(_file, thrown.Message, StringComparison.Ordinal);
-            Assert.All(words, word => Assert.Contains(word, thrown.Message, StringComparison.Ordinal));
-        }
+        OpenedReplica loaded = Load();
+        Assert.Contains(
+            words, ChecksumFile.ProblemOf(_image, loaded.Superblock.Identity.Incarnation, loaded.State),
+            StringComparison.Ordinal);
+        Assert.Equal(0u, Open().NewChecksums?.FilledRegions);
+        Assert.Equal(Length, new FileInfo(_file).Length);
     }
+
+    private OpenedReplica Open() => ReplicaStore.WithChecksums(_image, Load(), mayUpgrade: true);
 
     private OpenedReplica Load() => ReplicaStore.Load(_image, Size, s_boot, null);
 
-    private void Format(
-        ImageContent content, StoreOptions options = StoreOptions.Checksums, ulong incarnation = 4) =>
+    private void Format(ImageContent content, bool isForPreviousRelease = false, ulong incarnation = 4) =>
         ReplicaFormat.Create(_image, new ReplicaFormatOptions
         {
             Identity = new ReplicaIdentity(
                 new ClusterId(1), new VolumeId(2), new ReplicaId(3), new Incarnation(incarnation)),
             Content = content,
             SizeBytes = Size,
-            Options = options,
+            IsForPreviousRelease = isForPreviousRelease,
             Overwrite = true,
         });
 

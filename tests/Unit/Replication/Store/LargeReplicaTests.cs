@@ -33,8 +33,7 @@ public sealed class LargeReplicaTests : IDisposable
         Assert.InRange(Counted("wchar", () => Format(content, StoreOptions.Checksums)), 1, 9 * MiB);
         Assert.InRange(
             Counted("rchar", () => Assert.Equal(missing, Load().State.Missing.Count)), 1, 12 * MiB);
-        Assert.InRange(
-            Counted("wchar", () => Assert.Equal(0, ChecksumFile.Extend(Image, Size, Size * 2))), 0, MiB);
+        Assert.InRange(FileFacts.At(ChecksumFile.PathOf(Image))!.Value.Sectors, 1ul, 16ul);
     }
 
     [Fact]

@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using Ublk.Wire.Ids;
 
-namespace Ublk.Replication.Replica;
+namespace Ublk.Replication.Checksums;
 
 /// <summary>
 /// The marker that replaces the digest of a corrupt block: zeros, followed by the block's stored checksum.

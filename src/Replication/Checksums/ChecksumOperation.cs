@@ -1,16 +1,37 @@
+using Ublk.Replication.Changes;
 using Ublk.Uring;
 
-namespace Ublk.Replication.Replica;
+namespace Ublk.Replication.Checksums;
 
 /// <summary>What is done to an image with checksums.</summary>
 internal enum ChecksumVerb : byte
 {
     None,
     Read,
+    /// <summary>A read that also ends the doubt about its checksums (<see cref="ChecksumDoubts"/>).</summary>
+    Compare,
     Write,
     Zero,
     /// <summary>Marks a block as lost: only its checksum is known.</summary>
     Expect,
+    /// <summary>Records the checksums that a comparison has seen.</summary>
+    Agree,
+    /// <summary>Makes checksums unknown, because a killed process was writing their blocks.</summary>
+    Forget,
+    /// <summary>The same for zeroing, which leaves blocks of zeros as they are.</summary>
+    ForgetData,
+}
+
+/// <summary>What an operation on an image with checksums waits for.</summary>
+internal enum ChecksumStage : byte
+{
+    /// <summary>Its pages of checksums, and their space in the file, so that it cannot fail later.</summary>
+    Reserving,
+    /// <summary>The bytes that it replaces in blocks which it changes in part.</summary>
+    ReadingOld,
+    Image,
+    /// <summary>Its pages of checksums again, to verify or update them.</summary>
+    Checking,
 }
 
 /// <summary>
@@ -23,7 +44,8 @@ internal struct ChecksumOperation
 
     public ChecksumVerb Verb;
     public bool KeepsSpace;
-    public bool IsBefore;
+    public ChecksumStage Stage;
+    public bool IsChecked;
     public int Parts;
     public int Result;
     public int MainBytes;
@@ -37,7 +59,17 @@ internal struct ChecksumOperation
     public long SizeBytes;
     public IoBuffer Bytes;
     public uint Expected;
+    public BlockSet Agreed;
+    public uint[]? Checksums;
     public Dictionary<long, uint>? Bad;
+
+    public readonly bool IsRead => Verb is ChecksumVerb.Read or ChecksumVerb.Compare;
+
+    public readonly bool IsZeroing => Verb is ChecksumVerb.Zero or ChecksumVerb.ForgetData;
+
+    public readonly bool UsesImage => Verb < ChecksumVerb.Agree;
+
+    public readonly bool IsChange => !IsRead && Verb != ChecksumVerb.Agree;
 
     public readonly long FirstBlock => Offset / Block;
 
@@ -62,7 +94,7 @@ internal struct ChecksumOperation
         long block = edge == 0 ? FirstBlock : EndBlock - 1;
         start = Math.Max(Offset, block * Block);
         length = (int)(Math.Min(Offset + Length, (block + 1) * Block) - start);
-        return EdgeOf(block) == edge;
+        return IsChecked && EdgeOf(block) == edge;
     }
 
     // The range without the edges.

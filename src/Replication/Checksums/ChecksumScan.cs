@@ -1,10 +1,9 @@
 using System.Runtime.InteropServices;
-using Ublk.Replication.Replica;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Uring.Native;
 
-namespace Ublk.Replication.Runtime;
+namespace Ublk.Replication.Checksums;
 
 /// <summary>What a scan has found; all in blocks of 4 KiB, the last of which may be shorter.</summary>
 public sealed record ChecksumReport
@@ -15,7 +14,7 @@ public sealed record ChecksumReport
     /// <summary>Blocks that have no checksum yet.</summary>
     public long Unknown { get; init; }
 
-    /// <summary>Blocks that were being written when the replica was closed, or that it misses.</summary>
+    /// <summary>Blocks that were being written when the replica crashed, or that it misses.</summary>
     public long InDoubt { get; init; }
 
     /// <summary>Blocks that are corrupt or unreadable.</summary>
@@ -33,7 +32,6 @@ public static class ChecksumScan
 
     private const int ChunkBytes = 1 << 20;
     private const int Block = BlockChecksum.BlockBytes;
-    private const int BlocksPerPage = ChecksumFile.PageBytes / sizeof(uint);
 
     /// <summary>Scans a replica on the caller's thread.</summary>
     /// <param name="onProgress">Called periodically with the bytes done and the total.</param>
@@ -43,10 +41,12 @@ public static class ChecksumScan
     {
         using var locks = new Locks(image);
         OpenedReplica replica = ReplicaStore.Inspect(image, boot);
-        if (!replica.Superblock.Options.HasFlag(StoreOptions.Checksums))
+        string? problem = !replica.KeepsChecksums ? $"{image} has no checksums yet"
+            : ChecksumFile.ProblemOf(image, replica.Superblock.Identity.Incarnation, replica.State);
+        if (problem is not null)
         {
             throw new ReplicaStoreException(ReplicaStoreError.WrongReplica,
-                $"{image} keeps no checksums; they are chosen when a replica is formatted (--checksums)");
+                $"{problem}; the replica gets checksums when it is next served and scrubbed");
         }
 
         using FileHandle bytes = Opened(image);
@@ -184,21 +184,22 @@ public static class ChecksumScan
             for (int at = 0; at < length; at += Block)
             {
                 long block = (offset + at) / Block;
-                uint checksum = kept[(int)(block % BlocksPerPage)];
+                uint checksum = kept[(int)(block % ChecksumCache.BlocksPerPage)];
                 int part = Math.Min(Block, length - at);
                 if (IsMissing(offset + at) ||
-                    state.Intents.Contains((int)((offset + at) / StoreFormat.GrainBytes)))
+                    (state.Boot is not { IsClosed: true, HasStaleChecksums: false } &&
+                    state.Intents.Contains((int)((offset + at) / StoreFormat.GrainBytes))))
                 {
                     _inDoubt++;
                 }
-                else if (checksum == BlockChecksum.Unknown && isRead)
-                {
-                    _unknown++;
-                }
-                else if (isRead &&
-                    BlockChecksum.Matches(checksum, bytes.IsEmpty ? [] : bytes.Slice(at, part)))
+                else if (isRead && checksum == BlockChecksum.Of(bytes.IsEmpty ? [] : bytes.Slice(at, part)))
                 {
                     _sound++;
+                }
+                else if (isRead && (checksum == BlockChecksum.Unknown ||
+                    (checksum == 0 && offset / StoreFormat.RegionBytes >= state.Checksums?.FilledRegions)))
+                {
+                    _unknown++;
                 }
                 else
                 {

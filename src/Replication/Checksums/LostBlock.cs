@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using Ublk.Wire;
 
-namespace Ublk.Replication.Replica;
+namespace Ublk.Replication.Checksums;
 
 /// <summary>
 /// The marker written over a 4 KiB block whose data is lost. It keeps older data from being mistaken for the

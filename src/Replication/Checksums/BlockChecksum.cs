@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using Ublk.Wire;
 
-namespace Ublk.Replication.Replica;
+namespace Ublk.Replication.Checksums;
 
 /// <summary>
 /// The checksum that a replica stores for a 4 KiB block: CRC-32C of its bytes, XOR that of 4 KiB of zeros. So
@@ -21,6 +21,7 @@ internal static class BlockChecksum
     public const uint Unknown = uint.MaxValue;
 
     private static readonly uint s_ofZeros = Crc32C.Compute(new byte[BlockBytes]);
+    private static readonly uint[] s_overOneBlock = TableOverOneBlock();
 
     /// <summary>The checksum of a block.</summary>
     /// <param name="bytes">Its bytes; a shorter block counts as padded with zeros.</param>
@@ -40,6 +41,21 @@ internal static class BlockChecksum
         bytes.CopyTo(block);
         block[bytes.Length..].Clear();
         return Crc32C.Compute(block) ^ s_ofZeros;
+    }
+
+    /// <summary>
+    /// Computes the checksums of whole blocks, and from them the CRC-32C of all their bytes.
+    /// </summary>
+    public static uint OfEach(ReadOnlySpan<byte> bytes, Span<uint> checksums)
+    {
+        uint all = 0;
+        for (int block = 0; block * BlockBytes < bytes.Length; block++)
+        {
+            checksums[block] = Of(bytes.Slice(block * BlockBytes, BlockBytes));
+            all = OverOneBlock(all) ^ checksums[block] ^ s_ofZeros;
+        }
+
+        return all;
     }
 
     /// <summary>The checksum of a change of a part of a block.</summary>
@@ -65,7 +81,24 @@ internal static class BlockChecksum
         return Crc32C.Compute(block) ^ s_ofZeros;
     }
 
-    /// <summary>Whether a block matches its stored checksum, or that checksum is unknown.</summary>
-    public static bool Matches(uint kept, ReadOnlySpan<byte> bytes) =>
-        kept == Unknown || Of(bytes) == kept;
+    // What a CRC contributes to that of its bytes with one more block after them.
+    private static uint OverOneBlock(uint crc) =>
+        s_overOneBlock[(byte)crc] ^ s_overOneBlock[256 + (byte)(crc >> 8)] ^
+        s_overOneBlock[512 + (byte)(crc >> 16)] ^ s_overOneBlock[768 + (crc >> 24)];
+
+    // The function is linear, so the values for single bits give all others.
+    private static uint[] TableOverOneBlock()
+    {
+        uint[] table = new uint[sizeof(uint) * 256];
+        byte[] zeros = new byte[BlockBytes];
+        for (int at = 0; at < table.Length; at++)
+        {
+            int value = at % 256, lowest = value & -value;
+            table[at] = value == lowest
+                ? Crc32C.Append((uint)value << at / 256 * 8, zeros) ^ s_ofZeros
+                : table[at - lowest] ^ table[at - value + lowest];
+        }
+
+        return table;
+    }
 }
