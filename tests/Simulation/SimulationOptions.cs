@@ -63,6 +63,9 @@ internal sealed partial record SimulationOptions
     /// <summary>What its faults are aimed at.</summary>
     public HistoryKind Kind { get; init; }
 
+    /// <summary>When the faults end, if they keep the host from finishing its work.</summary>
+    public long FaultsLimitNs { get; init; } = 60 * LatencyModel.Second;
+
     /// <summary>N.</summary>
     public int Replicas { get; init; } = 3;
 
@@ -323,6 +326,7 @@ internal sealed partial record SimulationOptions
         return this with
         {
             Kind = HistoryKind.Rot,
+            FaultsLimitNs = 40 * pause,
             VolumeBytes = (long)random.Between(2, 5) << 20,
             LeaseMs = random.Between(100, 300),
             OutageNs = 2 * pause,

@@ -167,9 +167,14 @@ internal sealed class BlockChecks(ReplicaContext context, ReplicaChecksums check
             return BlockChecksum.Of(bytes);
         }
 
+        // A 0 that a comparison has already passed would count as right once it has read the whole region.
+        if (_doubts.IsUnknown(block, kept))
+        {
+            return operation.IsZeroing ? kept : BlockChecksum.Unknown;
+        }
+
         int at = (int)(start - block * Block);
-        return _doubts.IsUnknown(block, kept)
-            ? kept : kept ^ BlockChecksum.OfChange(edges.Slice(edge * Block + at, length), bytes, at);
+        return kept ^ BlockChecksum.OfChange(edges.Slice(edge * Block + at, length), bytes, at);
     }
 
     private bool TrySet(int frame, long block, uint checksum)

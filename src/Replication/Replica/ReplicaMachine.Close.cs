@@ -77,6 +77,11 @@ public sealed partial class ReplicaMachine
             SyncBeforeClose();
         }
 
+        if (_closeStage == CloseStage.Syncing && _context.IsFailed)
+        {
+            _closeStage = CloseStage.Closed;
+        }
+
         if (_closeStage == CloseStage.Syncing && _flushes.Ended >= _closingSync && Checksums.IsIdle &&
             !Checksums.Sync.HasWork)
         {

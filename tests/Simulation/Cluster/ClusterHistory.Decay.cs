@@ -57,7 +57,15 @@ internal sealed partial class ClusterHistory
         RunUntil(() => writer.Scrubbed is not null, EndLimitNs, mustCome: true);
         if (writer.Scrubbed!.Absent.IsEmpty)
         {
-            Compare(writer, victim.Place, decayed, suspect, isBusy);
+            if (!isBusy && Differing(victim, sound).Count > 0)
+            {
+                throw new HistoryException($"rot is left after a scrub that says {writer.Scrubbed}");
+            }
+
+            // A repair that was quicker than the scrub may still be reading its blocks back.
+            RunUntil(
+                () => isBusy || decayed.All(block => WasRepaired(writer, block)), EndLimitNs, mustCome: true);
+            Compare(writer, victim.Place, decayed, suspect);
             return;
         }
 
@@ -84,8 +92,12 @@ internal sealed partial class ClusterHistory
         RunUntil(() => IsQuiet, EndLimitNs, mustCome: true);
     }
 
+    private static bool WasRepaired(PrimaryHost writer, long block) =>
+        writer.Differences.Concat(writer.Repairs).Any(
+            repair => block >= repair.OffsetBytes && block < repair.OffsetBytes + repair.LengthBytes);
+
     private static void Compare(
-        PrimaryHost writer, int victim, HashSet<long> decayed, HashSet<long> suspect, bool isBusy)
+        PrimaryHost writer, int victim, HashSet<long> decayed, HashSet<long> suspect)
     {
         var found = new HashSet<long>();
         foreach (ScrubDifference difference in writer.Differences)
@@ -105,10 +117,7 @@ internal sealed partial class ClusterHistory
             }
         }
 
-        bool IsRepaired(long block) => found.Contains(block) || writer.Repairs.Exists(
-            repair => block >= repair.OffsetBytes && block < repair.OffsetBytes + repair.LengthBytes);
-        if (!isBusy && !decayed.All(IsRepaired) || writer.Scrubbed!.BlocksRepaired != found.Count ||
-            writer.Scrubbed.BlocksNotRepaired > 0)
+        if (writer.Scrubbed!.BlocksRepaired != found.Count || writer.Scrubbed.BlocksNotRepaired > 0)
         {
             throw new HistoryException(
                 $"blocks at {string.Join(", ", decayed)} have decayed, and a scrub says {writer.Scrubbed}");

@@ -16,7 +16,6 @@ internal sealed partial class ClusterHistory
     /// <summary>The message prefix for a history that does not converge.</summary>
     public const string Endless = "it does not come to an end";
 
-    private const long FaultsLimitNs = 60 * LatencyModel.Second;
     private const long EndLimitNs = 600 * LatencyModel.Second;
 
     private readonly ClusterWorld _world;
@@ -133,7 +132,7 @@ internal sealed partial class ClusterHistory
 
         PlanFault();
         Control();
-        RunUntil(() => _client.IsDone, FaultsLimitNs, mustCome: false);
+        RunUntil(() => _client.IsDone, _options.FaultsLimitNs, mustCome: false);
         Finish();
     }
 

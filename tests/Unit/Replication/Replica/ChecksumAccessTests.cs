@@ -176,6 +176,21 @@ public sealed class ChecksumAccessTests : IDisposable
     }
 
     [Fact]
+    public void APartThatIsWrittenDuringTheFirstComparisonIsNotCorrupt()
+    {
+        using var bench = new ChecksumBench(2 * Block, 512);
+        bench.Access.Doubts.Unfilled.Add(0, 1);
+        bench.Access.Read(ReplicaContext.Name(ReplicaIo.Read), 0, Buffer(2, Block), compares: true);
+        bench.Run();
+        Write(bench, 512, 512, 8);
+        bench.Access.Read(ReplicaContext.Name(ReplicaIo.Read), Block, Buffer(2, Block), compares: true);
+        bench.Run();
+        bench.Ended.Clear();
+        Assert.True(bench.Access.AreFilled);
+        Assert.Equal(Block, Read(bench, 0, Block));
+    }
+
+    [Fact]
     public void AFailedWriteLeavesItsBlocksUnknown()
     {
         using var bench = new ChecksumBench(PageSpan, 512);
