@@ -9,9 +9,10 @@ namespace Ublk.Replication.Primary;
 
 /// <content>
 /// Rescues blocks that are corrupt on the source. The source knows the block's checksum, so any replica with
-/// matching data has the correct block. So has one that could be the source, because the checksum itself may
-/// have rotted. If no replica has it, all get only the checksum. The block is then unreadable, instead of
-/// showing older data, until the host writes it or a replica with the correct data joins and restores it.
+/// matching data has the correct block. So has one that could be the source and verifies its bytes, because
+/// the checksum itself may have rotted. If no replica has it, all get only the checksum. The block is then
+/// unreadable, instead of showing older data, until the host writes it or a replica with the correct data
+/// joins and restores it.
 /// </content>
 internal sealed partial class RegionCopy
 {
@@ -163,7 +164,8 @@ internal sealed partial class RegionCopy
         CorruptBlock lost = _corrupt[_rescued];
         ReadOnlySpan<byte> bytes = chunk.PayloadBytes > 0 ? payload.Span : new byte[chunk.LengthBytes];
         bool isRight = BlockChecksum.Of(bytes) == lost.Checksum;
-        if (!isRight && !_owner.Equivalents(this).Has(Rescuer))
+        bool isVouchedFor = _owner.Equivalents(this).Has(Rescuer) && !UnverifiedAt(Rescuer).Has(lost.Block);
+        if (!isRight && !isVouchedFor)
         {
             _pushes += _owner.Push(this, chunk, payload, default);
             OnNotRescued(AnswerStatus.Corrupt);

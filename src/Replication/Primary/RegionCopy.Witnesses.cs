@@ -13,6 +13,8 @@ namespace Ublk.Replication.Primary;
 /// </content>
 internal sealed partial class RegionCopy
 {
+    private int _unreadWitnesses;
+
     /// <summary>The targets whose claim allows them to be the source too.</summary>
     public ReplicaMask Witnesses { get; set; }
 
@@ -24,6 +26,14 @@ internal sealed partial class RegionCopy
     {
         foreach (int witness in _rounds == 1 && MayOutvote() ? Witnesses : default)
         {
+            // A read error may pass, and all that the witness knows would be overwritten.
+            if (_digests.IsUnread(witness) && ++_unreadWitnesses < MaxReadings)
+            {
+                _rounds = 0;
+                Compare();
+                return true;
+            }
+
             BlockSet blocks = _digests.Outvoted(Source, witness, Targets.With(Source));
             if (!blocks.IsEmpty)
             {

@@ -107,8 +107,13 @@ public sealed class RotTests
         await ImageFile.RotAsync(copy);
         await ImageFile.RotAsync(await ImageOnAsync(cluster, alpha));
         AreSame(bytes, await alpha.BytesAsync("db@old"));
-        AreSame(bytes, await alpha.BytesAsync("db"));
+
+        // The read finds the damage and fails, unless the block is still hot and so repaired before it.
+        Exception? failure =
+            await Record.ExceptionAsync(async () => AreSame(bytes, await alpha.BytesAsync("db")));
+        Assert.True(failure is null or IOException, $"{failure}");
         await cluster.AllHaveAsync("db", bytes);
+        AreSame(bytes, await alpha.BytesAsync("db"));
         await Wait.UntilAsync(() => ImageFile.BytesOf(copy).SequenceEqual(bytes));
     });
 

@@ -96,11 +96,14 @@ internal sealed partial class ClusterHistory
         }
 
         RunUntil(() => _client.OpenCount == 0 && IsQuiet, EndLimitNs, mustCome: true);
-        ReplicaHost? left = _hosts.Find(
-            host => Newest.Configuration.Members.Has(host.Place) && host.Image.Decayed.Any());
-        if (left is not null)
+
+        // A write that no replica has any more is left to the judge: it may never have been promised.
+        foreach (ReplicaHost host in _hosts.Where(host => Newest.Configuration.Members.Has(host.Place)))
         {
-            throw new HistoryException($"replica {left.Place} is decayed after a scrub that found nothing");
+            if (host.Image.Decayed.Where(sector => !host.Image.IsDropped(sector)).ToArray() is [var left, ..])
+            {
+                throw new HistoryException($"replica {host.Place} is decayed at {left} after a clean scrub");
+            }
         }
 
         if (_hosts.Find(host => Newest.Configuration.Members.Has(host.Place) &&

@@ -64,7 +64,11 @@ internal sealed partial class ReplicaHost
     }
 
     /// <summary>Copies of its files take their place. No process runs.</summary>
-    public void CopyFiles() => _stamp.Copy();
+    public void CopyFiles()
+    {
+        ExcuseUnsynced(mayBeRead: false);
+        _stamp.Copy();
+    }
 
     private void CheckReturn(bool mustBeVoided)
     {

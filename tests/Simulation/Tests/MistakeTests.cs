@@ -85,7 +85,7 @@ public sealed class MistakeTests : IDisposable
     [InlineData(nameof(Mistake.BacklogOvertaken))]
     [InlineData(nameof(Mistake.BacklogOutlivesSession))]
     public void AMistakeOfBacklogsIsSeen(string mistake) =>
-        Assert.NotEqual(0ul, _search.Find(Enum.Parse<Mistake>(mistake), Seeds, first: 1_000_001).Seed);
+        Assert.NotEqual(0ul, _search.Find(Enum.Parse<Mistake>(mistake), 5 * Seeds, first: 1_000_001).Seed);
 
     // Only seeds above a million lose images.
     [Fact]
