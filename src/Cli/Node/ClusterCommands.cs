@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
 using Ublk.Cli.Help;
+using Ublk.Cli.Snapshot;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -13,9 +14,16 @@ internal static class ClusterCommands
 {
     /// <summary>Shows the cluster's status.</summary>
     public static Command Status() => new Command("status", "Show the cluster's nodes, volumes and jobs")
-        .AsksDaemon().Runs(async session => session.Answer(
-            await session.Cluster.CallAsync(ClusterApi.Status, session.Ended),
-            AdminJson.Default.ClusterView, AdminTables.Status));
+        .AsksDaemon().Runs(async session =>
+        {
+            ClusterView cluster = await session.Cluster.CallAsync(ClusterApi.Status, session.Ended);
+            string[] notices = await LowSpaceNotice.OfAsync(session, cluster);
+            return session.Answer(cluster, AdminJson.Default.ClusterView, (view, output) =>
+            {
+                AdminTables.Status(view, output);
+                Array.ForEach(notices, output.Say);
+            });
+        });
 
     /// <summary>Changes cluster-wide settings.</summary>
     public static Command Cluster()

@@ -2,6 +2,7 @@ using System.CommandLine;
 using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Cli.Snapshot;
 
@@ -26,7 +27,8 @@ internal static class RollbackCommand
             Description = "Compare all data of every replica, which also repairs undetected damage",
         };
         return new Verb("rollback", "Roll a detached volume back to a snapshot",
-            "All snapshots of the volume are kept.",
+            "All snapshots of the volume are kept. A new one has the former contents for " +
+            $"{SnapshotRecord.UndoDays} days.",
             examples: ["snapshot rollback db@monday"])
         {
             snapshots, noUndo, full, AdminVerb.Yes,
@@ -38,7 +40,8 @@ internal static class RollbackCommand
             })));
     }
 
-    private static IEnumerable<string> Expanded(string word) => word.Split('@') is [var volumes, var name]
+    /// <summary>The snapshots in a word such as db,db-log@monday.</summary>
+    public static IEnumerable<string> Expanded(string word) => word.Split('@') is [var volumes, var name]
         ? volumes.Split(',').Select(volume => $"{volume}@{name}") : word.Split(',');
 
     private static async Task<int> RunAsync(AdminSession session, RollbackRequest request)

@@ -18,6 +18,7 @@ internal sealed class SnapshotCommands(CompletionNames names)
             List(),
             Show(),
             Delete(),
+            Keep(),
             RollbackCommand.Build(names),
             MountCommands.OfSnapshot(names),
             SnapshotExportCommand.Build(names),
@@ -189,6 +190,33 @@ internal sealed class SnapshotCommands(CompletionNames names)
             return session.Answer(
                 await session.Cluster.CallAsync(SnapshotApi.Snapshot.For(volume, name), session.Ended),
                 AdminJson.Default.SnapshotView, SnapshotTables.One);
+        });
+    }
+
+    private Command Keep()
+    {
+        var snapshots = new Argument<string[]>("VOLUME@NAME")
+        {
+            Description = "The snapshot; for a group, several, or one such as db,db-log@NAME",
+            Arity = ArgumentArity.OneOrMore,
+        };
+        snapshots.CompletionSources.Add(_ => names.Snapshots);
+        return new Verb("keep", "Keep the snapshot that undoes a rollback",
+            "It then stays until you delete it.",
+            examples: ["snapshot keep db@undo-20270301-101500"])
+        {
+            snapshots,
+        }.Runs(async session =>
+        {
+            (string Volume, string Name)[] all = [.. session.Value(snapshots)
+                .SelectMany(RollbackCommand.Expanded).Select(SnapshotRules.Snapshot)];
+            SnapshotView[] before = await Task.WhenAll(all.Select(one =>
+                session.Cluster.CallAsync(SnapshotApi.Snapshot.For(one.Volume, one.Name), session.Ended)));
+            _ = await Task.WhenAll(all.Select(one => session.Cluster.CallAsync(
+                SnapshotApi.KeepSnapshot.For(one.Volume, one.Name), session.Ended)));
+            string titles = string.Join(' ', before.Select(SnapshotTables.NameOf));
+            return session.Answer(
+                before.Any(one => one.ExpiresAt is not null), titles, $"kept until you delete it: {titles}");
         });
     }
 

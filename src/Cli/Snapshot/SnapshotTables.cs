@@ -51,7 +51,7 @@ internal static class SnapshotTables
                     NameOf(one), $"{one.TakenAt:u}", string.Join(',', NodesOf(one).DefaultIfEmpty("-")),
                     Sizes.Format(one.SizeBytes),
                     Sizes.Format(one.OwnBytes), ValueWords.Of(one.Consistency),
-                    one.IsScheduled ? "scheduled" : "manual",
+                    one.IsScheduled ? "scheduled" : one.ExpiresAt is null ? "manual" : "undo",
                     StateOf(one) ?? "-",
                 }));
             output.Remark(NoBackup);
@@ -67,8 +67,12 @@ internal static class SnapshotTables
     public static void One(SnapshotView one, Output output)
     {
         output.Row("snapshot", NameOf(one));
-        output.Row("taken", $"{one.TakenAt:u}, " + (one.IsScheduled
-            ? "by a schedule; it expires only while that schedule applies" : "by hand; it does not expire"));
+        output.Row("taken", $"{one.TakenAt:u}, " + one switch
+        {
+            { IsScheduled: true } => "by a schedule; it expires only while that schedule applies",
+            { ExpiresAt: { } at } => $"by a rollback; it expires at {at:u}, unless it is kept",
+            _ => "by hand; it does not expire",
+        });
         if (one.Group is { } group)
         {
             output.Row("group", string.Join(", ", group));

@@ -30,9 +30,15 @@ internal static class SnapshotApi
     public static Endpoint<Nothing, Nothing> DeleteSnapshot { get; } =
         new($"DELETE /v1/volumes/{VolumeName}/snapshots/{SnapshotName}");
 
+    /// <summary>Keep the snapshot that undoes a rollback until it is deleted</summary>
+    /// <value>The snapshot</value>
+    public static Endpoint<Nothing, SnapshotView> KeepSnapshot { get; } =
+        new($"POST /v1/volumes/{VolumeName}/snapshots/{SnapshotName}/keep");
+
     /// <summary>Give detached volumes the contents of their snapshots</summary>
     /// <remarks>
-    /// It first takes a snapshot of the present. The volumes cannot be attached until the job has ended.
+    /// It first takes a snapshot of the present, which stays for seven days. The volumes cannot be attached
+    /// until the job has ended.
     /// </remarks>
     /// <value>The job</value>
     public static Endpoint<RollbackRequest, JobView> RollBack { get; } =

@@ -113,6 +113,9 @@ internal sealed record SnapshotView
     /// <summary>Whether a schedule took it, so that it expires.</summary>
     public required bool IsScheduled { get; init; }
 
+    /// <summary>When it is deleted, if it undoes a rollback and is not kept; otherwise absent.</summary>
+    public DateTimeOffset? ExpiresAt { get; init; }
+
     /// <summary>All volumes that were cut at the same moment; null for a single volume.</summary>
     public IReadOnlyList<string>? Group { get; init; }
 

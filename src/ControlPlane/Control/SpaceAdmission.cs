@@ -8,7 +8,7 @@ internal sealed record SpaceCost(long NeededBytes, long RetainedBytes = 0);
 
 /// <summary>The space on a replica's disk, and what some writes would take of it.</summary>
 /// <param name="Disk">Names the disk and its node.</param>
-/// <param name="ReserveBytes">With less free space, snapshots are dropped; 0 if the disk has none.</param>
+/// <param name="ReserveBytes">What is left to the volumes' writes; 0 if the disk has no snapshots.</param>
 internal sealed record ReplicaSpace(string Disk, long FreeBytes, long ReserveBytes)
 {
     /// <summary>By how much snapshots may grow before a scheduled one goes; null if it has none.</summary>

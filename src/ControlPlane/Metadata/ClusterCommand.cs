@@ -56,6 +56,7 @@ namespace Ublk.ControlPlane.Metadata;
 [JsonDerivedType(typeof(RecordSnapshots), "record-snapshots")]
 [JsonDerivedType(typeof(ReportCopies), "report-copies")]
 [JsonDerivedType(typeof(DeleteSnapshot), "delete-snapshot")]
+[JsonDerivedType(typeof(ChangeExpiry), "change-expiry")]
 [JsonDerivedType(typeof(BeginRollback), "begin-rollback")]
 [JsonDerivedType(typeof(EndRestore), "end-restore")]
 [JsonDerivedType(typeof(RecordRestore), "record-restore")]

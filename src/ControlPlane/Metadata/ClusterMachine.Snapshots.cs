@@ -79,6 +79,7 @@ internal static partial class ClusterMachine
     // A replica may be making a copy just now, so each one must confirm the deletion.
     private static Change Apply(ClusterState state, DeleteSnapshot delete) =>
         FindById(state, delete.Snapshot.Volume, out VolumeRecord volume) ??
+        (delete.ExpiresAt is null ? null : RefusalUnlessExpires(state, delete.Snapshot, delete.ExpiresAt)) ??
         RefusalToLose(state, source => source == delete.Snapshot) ??
         RefusalToLosePoint(state, volume, delete.Snapshot) ??
         WithSnapshots(state, volume, volume.AllSnapshots.Select(one =>
@@ -88,6 +89,23 @@ internal static partial class ClusterMachine
                 Copies = [.. one.Copies.Union(
                     volume.Replicas.ExceptBy(delete.Absent ?? [], at => at.Id).Select(CopyPlace.Of))],
             }));
+
+    private static Change Apply(ClusterState state, ChangeExpiry change)
+    {
+        if (state.Snapshot(change.Snapshot) is not { } snapshot)
+        {
+            return Change.Not(CommandStatus.NotFound, "the snapshot was deleted meanwhile");
+        }
+
+        VolumeRecord volume = state.VolumeWithId(change.Snapshot.Volume)!;
+        return (change.To is null ? null : RefusalUnlessExpires(state, change.Snapshot, change.From)) ??
+            WithSnapshots(state, volume, volume.AllSnapshots.Select(
+                one => one == snapshot ? one with { ExpiresAt = change.To } : one));
+    }
+
+    private static Change? RefusalUnlessExpires(ClusterState state, SnapshotKey key, DateTimeOffset? at) =>
+        state.Snapshot(key)?.ExpiresAt == at
+            ? null : Change.Not(CommandStatus.Refused, "the snapshot was kept or deleted meanwhile");
 
     private static Change Apply(ClusterState state, BeginRollback begin) =>
         ApplyAll(state, begin.Volumes, Begin);

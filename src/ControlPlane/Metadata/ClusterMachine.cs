@@ -109,6 +109,7 @@ internal static partial class ClusterMachine
         RecordSnapshots record => Apply(state, record),
         ReportCopies report => Apply(state, report),
         DeleteSnapshot delete => Apply(state, delete),
+        ChangeExpiry change => Apply(state, change),
         BeginRollback begin => Apply(state, begin),
         EndRestore end => Apply(state, end),
         RecordRestore record => Apply(state, record),

@@ -14,6 +14,7 @@ internal static class CommandLevels
     /// <summary>Whether only this release knows a command, or one of its members or values.</summary>
     public static bool IsNew(ClusterCommand command) => command is
         RaiseLevel or
+        ChangeExpiry or DeleteSnapshot { ExpiresAt: not null } or
         BeginJob { Job: { StoredKind: not null } or { StoredReplica: not null } or { WasCancelled: true } } or
         EndJobStep { Cancels: true } or
         ChangeVolume { VerifiesEveryRead: not null } or ChangeVolume { IsConverted: not null } or

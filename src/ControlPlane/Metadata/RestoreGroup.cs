@@ -50,10 +50,16 @@ internal sealed class RestoreGroup(ClusterState state, VolumeRecord volume, Rest
             return "";
         }
 
-        return Array.Find(Undo, one => one.Volume.Snapshot(one.Name) is not { Copies.Count: > 0 })
-            is { Name: { } name, Volume: var owner }
-            ? $"; that cannot be undone, because snapshot {owner.Name}@{name} is gone"
-            : $"; to undo that: qublk snapshot rollback {UndoWords}";
+        if (Array.Find(Undo, one => one.Volume.Snapshot(one.Name) is not { Copies.Count: > 0 })
+            is { Name: { } name, Volume: var owner })
+        {
+            return $"; that cannot be undone, because snapshot {owner.Name}@{name} is gone";
+        }
+
+        string limit = Undo.Min(one => one.Volume.Snapshot(one.Name)!.ExpiresAt) is { } at
+            ? $"; the former contents stay until {at:u}, unless you run 'qublk snapshot keep {UndoWords}'"
+            : "";
+        return $"{limit}; to undo that: qublk snapshot rollback {UndoWords}";
     }
 
     /// <summary>What the restores have left when they are not finished, and the way back.</summary>

@@ -35,26 +35,6 @@ internal static class SnapshotCopies
                 .Take((snapshot.WantedCopies ?? int.MaxValue) - holders.Length);
     }
 
-    /// <summary>
-    /// Whether a copy may give way before others. If all disks fill at once, each node must not count on the
-    /// others, so that of the oldest replica is never surplus.
-    /// </summary>
-    public static bool IsSurplus(
-        this SnapshotRecord snapshot, ClusterState state, VolumeRecord volume, uint replica) =>
-        !volume.IsDamaged(snapshot) &&
-        HoldersOf(snapshot, state, volume).Any(holder => holder.Id < replica);
-
-    /// <summary>Whether its volume is half written, and needs it to become whole.</summary>
-    /// <param name="standby">The volume's; null for none.</param>
-    public static bool IsIndispensable(
-        this SnapshotRecord snapshot, VolumeRecord volume, StandbyRecord? standby) => volume.Restore switch
-    {
-        null => standby is { IsReceiving: true } &&
-            (standby.Point?.Name ?? standby.Diverged) == snapshot.Name,
-        { Problem: null } restore => restore.Source == new SnapshotKey(volume.Id, snapshot.Id),
-        var failed => failed.Undo == snapshot.Name,
-    };
-
     /// <summary>Names the snapshots that need their copies on a node; null if there are none.</summary>
     /// <param name="isLost">Whether those copies cannot be read, so that only last ones count.</param>
     /// <param name="isAsked">Chooses among that node's copies.</param>

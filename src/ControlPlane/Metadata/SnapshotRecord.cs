@@ -22,6 +22,9 @@ internal sealed record SnapshotRecord
     /// </summary>
     public const int MaxUnconfirmed = 100;
 
+    /// <summary>For how long the snapshot stays that undoes a rollback.</summary>
+    public const int UndoDays = 7;
+
     /// <summary>32 hexadecimal digits.</summary>
     public required string Id { get; init; }
 
@@ -54,6 +57,9 @@ internal sealed record SnapshotRecord
     /// if they are unknown.
     /// </summary>
     public IReadOnlyList<RetentionRule>? Rules { get; init; }
+
+    /// <summary>When the leader deletes it, if it undoes a rollback; null if it stays.</summary>
+    public DateTimeOffset? ExpiresAt { get; init; }
 
     /// <summary>All volumes that were cut at the same moment; null for a single volume.</summary>
     public IReadOnlyList<string>? Group { get; init; }
@@ -126,7 +132,16 @@ internal sealed record DeleteSnapshot(SnapshotKey Snapshot) : ClusterCommand
 {
     /// <summary>The replicas that must confirm it only if they have a recorded copy; null for none.</summary>
     public IReadOnlyList<uint>? Absent { get; init; }
+
+    /// <summary>It is deleted only if it still expires then; null for a deletion without that.</summary>
+    public DateTimeOffset? ExpiresAt { get; init; }
 }
+
+/// <summary>Changes when a snapshot expires.</summary>
+/// <param name="From">It must have this time, unless it is to stay.</param>
+/// <param name="To">Null if it is to stay.</param>
+internal sealed record ChangeExpiry(SnapshotKey Snapshot, DateTimeOffset? From, DateTimeOffset? To)
+    : ClusterCommand;
 
 /// <summary>One volume of <see cref="BeginRollback"/>.</summary>
 /// <param name="UndoEpoch">The epoch of the snapshot that undoes it; null for none.</param>

@@ -42,6 +42,7 @@ internal sealed record FoundSnapshot(
             OwnBytes = first?.Stored.OwnBytes ?? 0,
             Consistency = Record.IsFrozen ? SnapshotConsistency.Frozen : SnapshotConsistency.Crash,
             IsScheduled = Record.IsScheduled, Group = Record.Group, Copies = copies,
+            ExpiresAt = Record.ExpiresAt,
             Digest = Record.Digest is "" ? null : Record.Digest,
             State = copies.Length == 0 ? SnapshotState.Lost : SafetyIn(state),
         };

@@ -60,6 +60,7 @@ internal sealed class RollbackService(
         IReadOnlyList<SnapshotView> undo =
             request.SkipsUndo || whole.Length == 0 ? [] : await KeepPresentAsync(whole, cancellationToken);
         await BeginAsync(parts, undo);
+        await UndoExpiry.BeginAsync(_cluster, undo).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return await BeginJobAsync(JobRecord.Restore([.. targets.Select(Asked)]));
 
         // The job is for this rollback, even if another has replaced it already.

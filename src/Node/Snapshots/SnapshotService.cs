@@ -27,6 +27,8 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             call => SnapshotAsync(call.Volume, call[PathParameter.SnapshotName], call.Ended));
         routes.Map(SnapshotApi.DeleteSnapshot,
             call => DeleteSnapshotAsync(call.Volume, call[PathParameter.SnapshotName], call.Ended));
+        routes.Map(SnapshotApi.KeepSnapshot,
+            call => KeepAsync(call.Volume, call[PathParameter.SnapshotName], call.Ended));
         routes.Map(DataApi.OpenReading, (call, request) => OpenReadingAsync(request, call.Ended));
         routes.Map(DataApi.OpenGroupReading, (call, request) => CutAsync(
             new SnapshotRequest
@@ -323,6 +325,26 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         uint[] absent = [.. volume.Replicas.Where(one => !observed.ReachesDiskOf(one)).Select(one => one.Id)];
         int waiting = observed.State.Volumes.Sum(one => one.AllSnapshots.Count(record => record.IsDeleted));
         return absent.Length > 0 && waiting >= SnapshotRecord.MaxUnconfirmed ? absent : null;
+    }
+
+    private async Task<SnapshotView> KeepAsync(
+        string volume, string name, CancellationToken cancellationToken)
+    {
+        _ = await cluster.Metadata.ReadAsync(cancellationToken);
+        FoundSnapshot found = await FindAsync(volume, name, cancellationToken);
+        if (found.Record.IsScheduled)
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"snapshot {found.Title} was not taken by hand or by a rollback, and cannot be kept",
+                $"to keep its contents as a volume: qublk volume create NAME --from {found.Title}");
+        }
+
+        if (found.Record.ExpiresAt is not null)
+        {
+            _ = await cluster.ExecuteAsync(new ChangeExpiry(found.Key, null, null), cancellationToken);
+        }
+
+        return found.ViewIn(cluster.Metadata.State) with { ExpiresAt = null };
     }
 
     private async Task<FoundSnapshot> FindAsync(

@@ -47,6 +47,9 @@ public sealed class Contention(bool isPaced = true)
     /// </summary>
     public Contention? Network { get; init; }
 
+    /// <summary>Whether the disk has so little free space that images may take no more blocks.</summary>
+    public bool IsAtFloor { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
     /// <summary>Requests that bulk writes have delayed so far.</summary>
     internal long Delays => Volatile.Read(ref _delays);
 

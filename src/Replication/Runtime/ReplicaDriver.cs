@@ -55,7 +55,7 @@ internal sealed partial class ReplicaDriver : IReplicaEffects, IReplicaImageOwne
         _scratch = MemoryMapping.Allocate(ReplicaMachine.ScratchBytes(options));
         try
         {
-            _image = new ReplicaImage(files.Image, options.BlockBytes, loop, this);
+            _image = new ReplicaImage(files.Image, options.BlockBytes, loop, this) { Disk = _disk };
             OpenChecksums();
             Machine = new ReplicaMachine(
                 options, files.Opened, files.Live.Page, files.Boot,

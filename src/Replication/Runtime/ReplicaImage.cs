@@ -1,7 +1,9 @@
 using Ublk.Replication.Checksums;
 using Ublk.Replication.Meters;
+using Ublk.Replication.Pacing;
 using Ublk.Uring;
 using Ublk.Uring.Native;
+using Ublk.Wire;
 
 namespace Ublk.Replication.Runtime;
 
@@ -74,6 +76,7 @@ internal sealed class ReplicaImage : IDisposable
 
     private const int FillBytes = 256 << 10;
 
+    private readonly BlockImage _image;
     private readonly BlockFile<Ending> _file;
     private readonly Loop _loop;
     private readonly IReplicaImageOwner _owner;
@@ -94,6 +97,7 @@ internal sealed class ReplicaImage : IDisposable
     /// <exception cref="LoopFullException">The loop is at capacity.</exception>
     public ReplicaImage(BlockImage image, int blockBytes, Loop loop, IReplicaImageOwner owner)
     {
+        _image = image;
         _loop = loop;
         _owner = owner;
         _canPunch = image.CanPunchHole;
@@ -105,6 +109,9 @@ internal sealed class ReplicaImage : IDisposable
             () => owner.SizeBytes, () => image.HasShared, piece => Issue(piece),
             (operation, result) => Finish(operation, result));
     }
+
+    /// <summary>The disk whose floor it keeps to; null for none.</summary>
+    public Contention? Disk { get; init; }
 
     /// <summary>Operations in flight.</summary>
     public int InFlightCount { get; private set; }
@@ -167,11 +174,24 @@ internal sealed class ReplicaImage : IDisposable
         {
             Impair(operation, harm);
         }
+        else if (operation.Action is ImageAction.Write or ImageAction.Zero && Disk is { IsAtFloor: true })
+        {
+            SubmitInPlace(operation);
+        }
         else
         {
             Submit(operation);
         }
     }
+
+    // A write that needs new blocks ends as on a full disk, and so waits.
+    private void SubmitInPlace(ImageOperation operation) => Background.Start(
+        "write at a disk's floor",
+        Task.Run(() =>
+        {
+            bool needsBlocks = _image.NeedsBlocksFor(operation.OffsetBytes, operation.LengthBytes);
+            _ = _loop.Post(needsBlocks ? () => OnEnded(operation, -Errno.ENOSPC) : () => Submit(operation));
+        }));
 
     private void Impair(ImageOperation operation, DiskImpairment harm)
     {

@@ -46,6 +46,32 @@ public static class FileExtents
     public static bool HasExtentMap(this FileHandle file) =>
         !IsNotSupported(Map(file, 0, new long[MapWords]));
 
+    /// <summary>Whether a write to a range needs new blocks; false if that cannot be told. Blocks.</summary>
+    public static bool NeedsBlocksFor(this BlockImage image, long offsetBytes, long lengthBytes)
+    {
+        long[] map = new long[MapWords];
+        for (long from = offsetBytes, end = offsetBytes + lengthBytes; from < end;)
+        {
+            int count = Map(image.File, from, map, end - from);
+            if (count <= 0)
+            {
+                return count == 0;
+            }
+
+            for (int at = HeadWords; at < HeadWords + count * ExtentWords; at += ExtentWords)
+            {
+                if (map[at] > from || (map[at + FlagsAt] & Shared) != 0)
+                {
+                    return true;
+                }
+
+                from = map[at] + map[at + LengthAt];
+            }
+        }
+
+        return false;
+    }
+
     /// <summary>
     /// The room that a file takes beyond what another has at the same offsets. Over a chain of clones, each
     /// compared with the next, this counts every block once.
@@ -114,9 +140,10 @@ public static class FileExtents
     }
 
     // Returns the number of extents, or −errno.
-    private static unsafe int Map(FileHandle file, long fromBytes, long[] map)
+    private static unsafe int Map(FileHandle file, long fromBytes, long[] map, long? lengthBytes = null)
     {
-        (map[0], map[1], map[2], map[3]) = (fromBytes, long.MaxValue - fromBytes, 0, ExtentsAtOnce);
+        (map[0], map[1]) = (fromBytes, lengthBytes ?? long.MaxValue - fromBytes);
+        (map[2], map[3]) = (0, ExtentsAtOnce);
         fixed (long* words = map)
         {
             return Libc.Ioctl(file.Fd, MapExtents, words) < 0 ? Libc.LastError : (int)(map[2] >> 32);

@@ -91,10 +91,7 @@ public sealed class ExplanationTests
         await cluster.GuardAsync(async () =>
         {
             foreach ((string volume, string[] options) in ((string, string[])[])
-            [
-                ("db", []), ("pair", ["--replicas", "2"]), ("one", ["--replicas", "1"]),
-                ("sums", ["--checksums"]),
-            ])
+                [("db", []), ("one", ["--replicas", "1"])])
             {
                 await cluster.Alpha.DoAsync(["volume", "create", volume, "--size", "16M", .. options]);
                 await cluster.Alpha.DoAsync("volume", "attach", volume, "--nbd");
@@ -102,30 +99,12 @@ public sealed class ExplanationTests
                 using NbdClient client = await NbdClient.ConnectAsync(
                     cluster.Alpha.SocketOf(volume), volume, default);
                 Assert.Equal(0u, await client.WriteAsync(0, new BlockRecord(0).Fill(1), isFua: true));
-
-                // The host reads its own replica, if it has one.
-                IReadOnlyList<string> images = cluster.ImagesOf(
-                    (await cluster.Alpha.VolumeAsync(volume))!.Value);
-                await RotAsync(images.FirstOrDefault(
-                    image => image.StartsWith(cluster.Alpha.Data, StringComparison.Ordinal)) ?? images[0]);
-            }
-
-            foreach (string volume in (string[])["db", "pair", "one"])
-            {
+                await RotAsync(cluster.ImagesOf((await cluster.Alpha.VolumeAsync(volume))!.Value)[0]);
                 await cluster.Alpha.AskAsync("volume", "scrub", volume);
             }
 
             await cluster.Beta.TellsAsync("db", "scrub-repaired");
-            await cluster.Beta.TellsAsync("pair", "scrub-not-repaired", "checksums-off");
-            await cluster.Beta.TellsAsync("one", "scrub-incomplete");
-            using (NbdClient client = await NbdClient.ConnectAsync(
-                cluster.Alpha.SocketOf("sums"), "sums", default))
-            {
-                Assert.Equal(0u, await client.ReadAsync(0, new byte[4096]));
-            }
-
-            await cluster.Beta.TellsAsync("sums", "replica-damaged");
-            await ScrubEndsTheComplaintAsync(cluster, "sums");
+            await cluster.Beta.TellsAsync("one", "scrub-not-repaired", "replica-damaged");
             string[] nodes = [.. cluster.Nodes.SelectMany(node => new[] { "--node", node.Name })];
             await cluster.Alpha.DoAsync("cluster", "set", "--overcommit", "20");
             await cluster.Alpha.DoAsync(["volume", "create", "thin", "--size", "1G", .. nodes]);
@@ -136,16 +115,6 @@ public sealed class ExplanationTests
             await cluster.Beta.TellsAsync("db", "node-disk-nearly-full");
             await FullDiskIsNamedAsync(cluster, "db");
         });
-    }
-
-    // The scrub itself finds the damage at gamma, where the writer is not.
-    private static async Task ScrubEndsTheComplaintAsync(TestCluster cluster, string volume)
-    {
-        await RotAsync(cluster.ImagesOf((await cluster.Alpha.VolumeAsync(volume))!.Value)
-            .Single(image => image.StartsWith(cluster.Gamma.Data, StringComparison.Ordinal)));
-        await cluster.FollowAsync(volume, "replica-damaged");
-        await TestCluster.UntilVolumeAsync(
-            cluster.Beta, volume, view => view.GetProperty("health").GetString() == "healthy", "is healthy");
     }
 
     // Gamma has no room for a write, and after the move none for the copy of it.

@@ -110,12 +110,7 @@ internal sealed record JudgeFault(
             return Task.Run(() => fault.BeginAsync(step.Cluster.Daemons, step.Cluster.IndexOf(node)));
         });
 
-    // The node drops its copies of snapshots, and makes none.
-    private static async Task FillAsync(Step step, TestNode node)
-    {
-        await step.Cluster.Disks.FillAsync(node);
-        step.Cluster.Volumes.FindAll(volume => volume.MayBeOn(node)).ForEach(volume => volume.CopyLosses++);
-    }
+    private static Task FillAsync(Step step, TestNode node) => step.Cluster.Disks.FillAsync(node);
 
     private static Task CutPowerAsync(Step step, TestNode node) => step.Cluster.Disks.CutPowerAsync(node);
 

@@ -35,7 +35,7 @@ internal sealed class JudgedVolume(JudgedCluster cluster, string name, VolumeMod
     public List<JudgedSnapshot> Snapshots { get; } = [];
 
     /// <summary>How many faults and commands may each have taken a copy of them in this round.</summary>
-    public int CopyLosses { get; set; } = cluster.Disks.Full.Count;
+    public int CopyLosses { get; set; }
 
     /// <summary>Whether the client uses the destination while the volume is shared.</summary>
     public bool IsMigrated { get; set; }

@@ -34,7 +34,7 @@ public sealed class DamageTests
         (await alpha.AskAsync("snapshot", "create", "db", "--copies", "1")).Refused(6, "replicas differ");
         AreSame(bytes, ImageFile.BytesOf(images[1]));
         Assert.Equal("degraded", await HealthAsync(cluster));
-        _ = await alpha.TellsAsync("db", "scrub-not-repaired");
+        _ = await alpha.TellsAsync("db", "scrub-not-repaired", "checksums-off");
 
         await alpha.DoAsync("snapshot", "rollback", "db@good", "--yes", "--no-undo");
         await TestCluster.UntilVolumeAsync(

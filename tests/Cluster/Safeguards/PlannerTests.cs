@@ -97,6 +97,7 @@ public sealed class PlannerTests
         cluster.Slow(1);
         await alpha.DoAsync("job", "cancel", await alpha.BeginAsync("volume", "scrub", "db"));
         await alpha.UntilLoggedAsync("found no difference; was interrupted");
+        _ = await alpha.TellsAsync("db", "scrub-incomplete");
         Assert.DoesNotContain("compared 512 MiB", alpha.ReadLog());
 
         cluster.Network.Plug(1, isIn: true);

@@ -96,7 +96,7 @@ public sealed class ReplicatedSnapshotTests
     });
 
     [Fact]
-    public Task AFullDiskDropsSurplusCopiesFirstAndTellsOfTheLast() =>
+    public Task TheLossOfTheLastCopyIsTold() =>
         SnapshotCluster.RunAsync("ext4", async db =>
     {
         TestNode alpha = db.Alpha;
@@ -108,20 +108,14 @@ public sealed class ReplicatedSnapshotTests
         await Wait.UntilAsync(
             () => Task.FromResult(db.Nodes.Sum(one => one.SnapshotCount()) == 4), () => "no copies");
 
-        // The reserve is an eighth of the disk, and one copy frees enough for it.
-        long Reserve(int node) => new DriveInfo(db.Disks[node].Mount).TotalSize / 8;
-        await db.Disks[2].LeaveAsync(Reserve(2) - (4 * Mebibyte));
-        await db.Nodes[2].UntilLoggedAsync("snapshot db@all on node gamma was dropped");
-        Assert.NotNull(SnapshotCluster.ImageOf(db.Nodes[2], "single"));
-        await db.Disks[1].LeaveAsync(Reserve(1) - (4 * Mebibyte));
-        _ = await alpha.TellsAsync("db", "snapshots-at-risk");
-        await db.Disks[2].LeaveAsync(Reserve(2) - (4 * Mebibyte));
+        string folder = Path.GetDirectoryName(SnapshotCluster.ImageOf(db.Nodes[2], "single"))!;
+        await db.Nodes[2].TerminateAsync();
+        Directory.Delete(folder, recursive: true);
+        await db.Nodes[2].StartAsync();
         await db.Nodes[2].UntilLoggedAsync("snapshot-lost: snapshot db@single is lost");
         _ = await alpha.TellsAsync("db", "snapshots-lost");
         (await alpha.AskAsync("volume", "create", "clone", "--from", "db@single")).Refused(6, "is lost");
         await alpha.DoAsync("snapshot", "delete", "db@single", "--yes");
-        db.Disks[1].MakeRoom();
-        db.Disks[2].MakeRoom();
         await db.AllCopiesAreRightAsync();
     });
 }

@@ -19,7 +19,7 @@ public sealed class SnapshotDiskSpaceTests
     private static readonly SnapshotRequest s_one = Of("db", "one") with { Local = true };
 
     [Fact]
-    public async Task AReflinkTakesNoSpaceAndIsDroppedWhenWritesNeedIt()
+    public async Task AReflinkTakesOnlyWhatIsOverwritten()
     {
         Assert.SkipUnless(Signals.IsRoot, "mounts need root");
         await using TestCluster cluster = await TestCluster.PrepareAsync(1);
@@ -55,18 +55,11 @@ public sealed class SnapshotDiskSpaceTests
             {
                 _ = await load.TakeAndCheckAsync(node, Of("busy", "one") with { Local = true });
             }
-
-            // The shared blocks need more than is free.
-            await cluster.Disks[0].LeaveAsync(64 * Mebibyte);
-            Assert.Contains("db@one", await node.NamesAsync(), StringComparer.Ordinal);
-            _ = await node.FillAsync("db", 96, seed: 3);
-            await node.UntilLoggedAsync("snapshot-dropped: snapshot db@one on node alpha was dropped");
-            await node.UntilLoggedAsync("snapshot-lost: snapshot db@one");
         });
     }
 
     [Fact]
-    public async Task CopiesAndCutsKeepToTheQuotaAndAreDroppedOnAFullDisk()
+    public async Task CopiesKeepToTheQuotaAndCutsToTheReserve()
     {
         Assert.SkipUnless(Signals.IsRoot, "mounts need root");
         await using TestCluster cluster = await TestCluster.StartAsync(
@@ -90,11 +83,7 @@ public sealed class SnapshotDiskSpaceTests
             await node.UntilLoggedAsync("snapshot-dropped: a cut of volume db");
             Assert.Equal(["db@one"], await node.NamesAsync());
 
-            // Another program takes the last byte. The snapshot's room is then the volume's.
             await cluster.Disks[0].LeaveAsync(0);
-            await node.UntilLoggedAsync("snapshot-dropped: snapshot db@one");
-            _ = await node.FillAsync("db", 24, seed: 3);
-            Assert.Empty(node.SnapshotFiles());
             await node.TakeAsync(s_one with { Name = "two" }).IsRefusedAsync(ExitCode.Busy, "has no space");
         });
     }

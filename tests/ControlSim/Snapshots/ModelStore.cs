@@ -176,7 +176,7 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
         while (!disk.IsLost && QuotaOf(disk) is { Victim: not null } quota)
         {
             if (disk.Works &&
-                SnapshotWatch.VictimOf(quota, Copies, State, daemon.Time.GetUtcNow()) is { } victim)
+                SnapshotWatch.Ranked(quota, Copies, State, daemon.Time.GetUtcNow()).Victim is { } victim)
             {
                 Drop(disk.Images.First(one => one.Id == victim.Id), "was dropped as", victim.Use);
             }
@@ -200,8 +200,7 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
         {
             (true, true) => SpaceUse.ScheduledAndRead,
             (true, false) => SpaceUse.Scheduled,
-            (false, true) => SpaceUse.ManualAndRead,
-            (false, false) => SpaceUse.Manual,
+            (false, _) => SpaceUse.Lasting,
         };
         return new(image.Id, use, record.TakenAt, OwnBytesOf(image));
     }

@@ -4,8 +4,9 @@ using Ublk.Node.Snapshots.Storage;
 namespace Ublk.ControlSim;
 
 /// <summary>
-/// A confirmed snapshot loses copies only by a command, its own schedule, or a disk that others have filled.
-/// In the end it has all its copies, a deleted one has none, and every restore has ended.
+/// A confirmed snapshot loses copies only by a command or its own schedule, and a scheduled one also on a
+/// disk that others have filled. In the end it has all its copies, a deleted one has none, and every restore
+/// has ended.
 /// </summary>
 internal sealed class SnapshotCheck(World world) : Check
 {
@@ -21,6 +22,9 @@ internal sealed class SnapshotCheck(World world) : Check
 
     /// <summary>The names of the snapshots that an operator has tried to delete.</summary>
     public HashSet<string> Unwanted { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>The IDs of the undo snapshots that an operator has kept.</summary>
+    public HashSet<string> Kept { get; } = new(StringComparer.Ordinal);
 
     public long LastFaultMs { get; private set; }
 
@@ -118,9 +122,9 @@ internal sealed class SnapshotCheck(World world) : Check
             world.Fail("snapshot pushed out", $"{copy} was dropped for the daemon's own writes");
         }
 
-        if (rank == SpaceUse.Surplus && ++known.SurplusDrops == known.CopiesMade)
+        if (!known.Record.IsScheduled)
         {
-            world.Fail("all copies surplus", $"{copy} was the last, and each has counted on the others");
+            world.Fail("manual snapshot dropped", $"{copy} was dropped for lack of space");
         }
     }
 
@@ -262,6 +266,12 @@ internal sealed class SnapshotCheck(World world) : Check
             return scheduled.Rules.All(rule => HasReleased(cluster, key.Volume, rule, scheduled));
         }
 
+        if (snapshot.ExpiresAt is { } at)
+        {
+            return !Kept.Contains(snapshot.Id) && at >= snapshot.TakenAt.AddDays(6) &&
+                cluster.State.VolumeWithId(key.Volume)!.Restore is null;
+        }
+
         return snapshot.Name.StartsWith("undo-", StringComparison.Ordinal) &&
             !cluster.States.Exists(state => state.VolumeWithId(key.Volume)?.Restore?.Undo == snapshot.Name);
     }
@@ -317,8 +327,6 @@ internal sealed class SnapshotCheck(World world) : Check
         public bool IsTakenLate { get; set; }
 
         public int CopiesMade { get; set; }
-
-        public int SurplusDrops { get; set; }
 
         /// <summary>When copies gave way for lack of space.</summary>
         public List<long> DropsMs { get; } = [];

@@ -13,6 +13,7 @@ internal static class SnapshotVerbs
         new("snapshot of a group", 2, step =>
             TakeAsync(step, [.. step.State.Volumes.Select(one => one.Name)])),
         new("snapshot delete", 2, DeleteAsync),
+        new("snapshot keep", 1, KeepAsync),
         new("attach during a rollback", 1, step => step.InterruptAsync(RollBackAsync, WriteAsync)),
         new("delete during a copy", 1, step => step.InterruptAsync(
             adding => VolumeVerbs.AddReplicaAsync(adding, new()), DeleteAsync)),
@@ -116,6 +117,16 @@ internal static class SnapshotVerbs
         return step.ChangeAsync(
             SnapshotApi.DeleteSnapshot.For(step.Name, name), Nothing.Value,
             now => Count(now) < Count(step.Volume) || Twins() < twins);
+    }
+
+    private static async Task KeepAsync(Step step)
+    {
+        step.Volume = step.Random.Pick(step.State.Volumes.Where(one => one.Snapshots.Any(Expires)));
+        SnapshotRecord undo = step.Volume.Snapshots.Last(Expires);
+        _ = await step.CallAsync(SnapshotApi.KeepSnapshot.For(step.Name, undo.Name));
+        _ = step.World.Check<SnapshotCheck>().Kept.Add(undo.Id);
+
+        static bool Expires(SnapshotRecord one) => one.ExpiresAt is not null;
     }
 
     private static async Task ReadAsync(Step step)

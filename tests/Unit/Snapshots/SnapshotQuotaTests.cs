@@ -9,10 +9,9 @@ public sealed class SnapshotQuotaTests
 
     private static readonly SpaceUser[] s_users =
     [
-        User("manual-read", SpaceUse.ManualAndRead, 0), User("manual", SpaceUse.Manual, 1),
+        User("point", SpaceUse.Lasting, 0), User("manual", SpaceUse.Lasting, 1),
         User("read", SpaceUse.ScheduledAndRead, 2), User("new", SpaceUse.Scheduled, 4),
         User("old", SpaceUse.Scheduled, 3), User("cut", SpaceUse.Cut, 5),
-        User("point", SpaceUse.Indispensable, 0) with { Bytes = 0 },
     ];
 
     [Theory]
@@ -32,8 +31,8 @@ public sealed class SnapshotQuotaTests
     [InlineData(6, GiB, "")]
     [InlineData(5, GiB, "old")]
     [InlineData(0, GiB, "old new")]
-    [InlineData(6, GiB - 1, "old new cut read manual manual-read")]
-    public void TheQuotaEvictsScheduledSnapshotsAndAFullDiskMost(int percent, long freeBytes, string expected)
+    [InlineData(6, GiB - 1, "old new cut read")]
+    public void OnlyScheduledSnapshotsAndCutsGiveWay(int percent, long freeBytes, string expected)
     {
         var quota = new SnapshotQuota(new SnapshotRoom(percent), 100 * GiB, freeBytes, s_users);
         List<string> gone = [];

@@ -13,15 +13,28 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
     private static readonly TimeSpan s_period = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
 
-    /// <summary>Runs all snapshot schedules while this node leads, until it is cancelled.</summary>
+    /// <summary>Takes and expires snapshots while this node leads, until it is cancelled.</summary>
     public static Task RunSnapshotsAsync(
         ClusterAccess cluster, SnapshotService snapshots, CancellationToken ending)
     {
         var context = new SnapshotSchedulerContext(
             snapshots.ScheduledAsync, snapshots.CreateScheduledAsync, snapshots.ExpireAsync,
             note => cluster.Tell(note.Subject, note.Kind, note.Text));
-        return new ScheduleLoop(cluster.Metadata, cluster.Log, cluster.Time)
-            .RunAsync(new SnapshotScheduler(context, cluster.Time), () => cluster.Metadata.IsLeader, ending);
+        var loop = new ScheduleLoop(cluster.Metadata, cluster.Log, cluster.Time);
+        return Task.WhenAll(
+            loop.RunAsync(
+                new SnapshotScheduler(context, cluster.Time), () => cluster.Metadata.IsLeader, ending),
+            loop.RepeatAsync(
+                async () =>
+                {
+                    if (cluster.Metadata.IsLeader)
+                    {
+                        await UndoExpiry.LookAsync(cluster);
+                    }
+
+                    return [];
+                },
+                ending));
     }
 
     /// <summary>Runs the backup schedules that are this node's, until it is cancelled.</summary>

@@ -148,10 +148,11 @@ internal sealed class CopyReconciler(
         upkeep.Failures.TryGetValue(KeyOf(step), out (long At, int Count) last) &&
         time.GetElapsedTime(last.At) < s_backoff.After(last.Count);
 
-    // The image comes first. A copy that did not fit is tried again only when there is more room.
+    // The image comes first. Without spare room, even a copy that shares all its blocks would be dropped at
+    // once. One that did not fit is tried again only when there is more room.
     private async Task<bool> IsPossibleAsync(VolumeRecord volume, CopyAction step, Upkeep upkeep) =>
         step is not CopyAction.Fetch fetch || (store.IsKnown(volume, fetch.Replica) &&
-            await maker.SpareBytesAsync(new(volume.Id, fetch.Replica)) is { } spare &&
+            await maker.SpareBytesAsync(new(volume.Id, fetch.Replica)) is > 0 and long spare &&
             (upkeep.TooFewBytes is not { } few || spare > few + (few / 8) + (1 << 20)));
 
     private async Task TryAsync(

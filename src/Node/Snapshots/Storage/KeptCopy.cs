@@ -40,8 +40,7 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
     {
         (true, true) => SpaceUse.ScheduledAndRead,
         (true, false) => SpaceUse.Scheduled,
-        (false, true) => SpaceUse.ManualAndRead,
-        (false, false) => SpaceUse.Manual,
+        (false, _) => SpaceUse.Lasting,
     };
 
     /// <summary>Opens it as the base of another file; null unless its checksums are sound.</summary>

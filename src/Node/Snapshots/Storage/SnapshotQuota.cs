@@ -18,15 +18,8 @@ internal enum SpaceUse
     /// <summary>A scheduled snapshot with a reader.</summary>
     ScheduledAndRead,
 
-    /// <summary>A copy of a manual snapshot that another replica has too.</summary>
-    Surplus,
-
-    Manual,
-
-    ManualAndRead,
-
-    /// <summary>The only whole state of a volume that is half written. It never gives way.</summary>
-    Indispensable,
+    /// <summary>A snapshot that somebody has taken or still needs. It never gives way.</summary>
+    Lasting,
 }
 
 /// <summary>A snapshot or a cut that takes room.</summary>
@@ -43,8 +36,8 @@ internal readonly record struct SpaceUser(string Id, SpaceUse Use, DateTimeOffse
 }
 
 /// <summary>
-/// Decides what a new snapshot may take, and what has to go. Snapshots never use the disk's last free bytes,
-/// the reserve: they go before it is used up, whoever fills the disk.
+/// Decides what a new snapshot may take, and what has to go. Scheduled snapshots go when the disk's last
+/// free bytes, the reserve, are being used. For the others, the volumes' writes wait at the floor.
 /// </summary>
 /// <param name="DiskBytes">The size of the filesystem.</param>
 internal sealed record SnapshotQuota(
@@ -56,6 +49,9 @@ internal sealed record SnapshotQuota(
     public long LimitBytes => Room.BytesOf(DiskBytes);
 
     public long ReserveBytes => DiskReserve.ForWrites(DiskBytes);
+
+    /// <summary>What the volumes' writes leave free. Without snapshots, they may have all of it.</summary>
+    public long FloorBytes => Users.Any(user => user.Use != SpaceUse.Cut) ? DiskReserve.Floor(DiskBytes) : 0;
 
     /// <summary>Whether the volumes' writes need the room.</summary>
     public bool IsDiskFull => FreeBytes < ReserveBytes;
@@ -114,9 +110,9 @@ internal sealed record SnapshotQuota(
         }
     }
 
-    /// <summary>When to look again, so that half of the reserve is still free then.</summary>
-    public TimeSpan Pause =>
-        TimeSpan.FromSeconds(Math.Clamp((FreeBytes - (ReserveBytes / 2)) / BytesPerSecond, 0.02, 1));
+    /// <summary>When to look again, so that the floor is still free then.</summary>
+    public TimeSpan Pause => TimeSpan.FromSeconds(FreeBytes < FloorBytes ? 0.2
+        : Math.Clamp((FreeBytes - DiskReserve.Floor(DiskBytes)) / BytesPerSecond, 0.02, 1));
 
     /// <summary>The next to go; null for none. A save that may still fail pushes nothing out.</summary>
     public SpaceUser? Victim => Candidates()
@@ -126,7 +122,7 @@ internal sealed record SnapshotQuota(
     {
         if (IsDiskFull)
         {
-            return Users.Where(user => user.Use != SpaceUse.Indispensable);
+            return Users.Where(user => user.Use != SpaceUse.Lasting);
         }
 
         if (Users.Sum(user => user.Bytes) <= LimitBytes)

@@ -14,12 +14,16 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
     // Counting a clone's extents may take one part in so many of the time.
     private const int CountingShare = 100;
 
+    // Less than this is the size of a snapshot's own records.
+    private const long LeastFreedBytes = 1 << 20;
+
     private static readonly TimeSpan s_countPause = TimeSpan.FromSeconds(5);
 
-    /// <summary>Runs until it is cancelled. Counting never delays the rescue of a full disk.</summary>
+    /// <summary>Runs until it is cancelled. No slow step delays the floor of a disk.</summary>
     public Task[] Start(CancellationToken ending) =>
     [
         RepeatAsync(WatchAsync, ending), RepeatAsync(() => Task.Run(Count), ending), FindDisksAsync(ending),
+        RepeatAsync(() => Task.Run(KeepFloors), ending),
     ];
 
     /// <summary>The quota by which snapshots are dropped. What XFS only reserves is freed first.</summary>
@@ -35,15 +39,8 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
         while (true)
         {
             Task changed = store.Changed;
-            if (store.IsIdle)
-            {
-                await changed.WaitAsync(ending).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-            }
-            else
-            {
-                await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-            }
-
+            bool isIdle = store.IsIdle;
+            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
             TimeSpan pause = TimeSpan.FromSeconds(1);
             try
             {
@@ -55,7 +52,7 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
                     $"the limit on the space for snapshots could not be enforced: {failure.Message}");
             }
 
-            await Task.Delay(pause, host.Time, ending);
+            await (isIdle ? changed.WaitAsync(ending) : Task.Delay(pause, host.Time, ending));
         }
     }
 
@@ -69,21 +66,42 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
     }
 
     // A disk that takes no writes would not let a snapshot go either.
+    private bool IsWatched(NodeDisk disk) =>
+        !store.IsIdle && disk.Health.State is DiskState.Ok or DiskState.Full;
+
+    private TimeSpan KeepFloors()
+    {
+        TimeSpan pause = TimeSpan.FromSeconds(1);
+        foreach (NodeDisk disk in host.Replicas.Disks.All)
+        {
+            SnapshotQuota? quota = IsWatched(disk) ? store.Quota(disk) : null;
+            disk.Contention.IsAtFloor = quota?.FreeBytes < quota?.FloorBytes;
+            pause = quota?.Pause < pause ? quota.Pause : pause;
+        }
+
+        return pause;
+    }
+
     private async Task<TimeSpan> WatchAsync()
     {
         store.EndLost();
-        TimeSpan[] pauses = await Task.WhenAll(host.Replicas.Disks.All
-            .Where(disk => disk.Health.State is DiskState.Ok or DiskState.Full)
+        TimeSpan[] pauses = await Task.WhenAll(host.Replicas.Disks.All.Where(IsWatched)
             .Select(disk => WatchAsync(QuotaAfterRelease(store, disk))));
         return pauses.DefaultIfEmpty(TimeSpan.FromSeconds(1)).Min();
     }
 
     private async Task<TimeSpan> WatchAsync(SnapshotQuota quota)
     {
-        if (quota.Victim is null ||
-            VictimOf(quota, store.Copies, host.Metadata.State, host.Time.GetUtcNow()) is not { } victim)
+        if (quota.Victim is null)
         {
             return quota.Pause;
+        }
+
+        KeptCopy[] copies = store.Copies;
+        quota = Ranked(quota, copies, host.Metadata.State, host.Time.GetUtcNow());
+        if ((quota.IsDiskFull ? WithoutFutile(quota, copies) : quota).Victim is not { } victim)
+        {
+            return TimeSpan.FromSeconds(1);
         }
 
         string why = quota.IsDiskFull
@@ -97,6 +115,42 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
 
         await store.DropCutAsync(victim.Id, why);
         return TimeSpan.Zero;
+    }
+
+    // Leaves out each run of scheduled snapshots that takes no space beyond its neighbours, which stay.
+    private SnapshotQuota WithoutFutile(SnapshotQuota quota, KeptCopy[] copies)
+    {
+        var users = quota.Users.ToDictionary(user => user.Id, StringComparer.Ordinal);
+        foreach (IGrouping<ReplicaName, KeptCopy> chain in copies
+            .Where(copy => users.ContainsKey(copy.Files.Id)).OrderBy(copy => copy.Record.TakenAt)
+            .GroupBy(copy => copy.Record.Replica))
+        {
+            List<KeptCopy> run = [];
+            KeptCopy? older = null;
+            foreach (KeptCopy? copy in chain.Append(null))
+            {
+                if (copy is not null && users[copy.Files.Id].Use != SpaceUse.Lasting)
+                {
+                    run.Add(copy);
+                    continue;
+                }
+
+                long freed = run.Sum(one => one.OwnBytes ?? 0);
+                if (freed >= LeastFreedBytes && older is { Record.Method: SnapshotMethod.Reflink })
+                {
+                    freed -= older.CountBytes(copy, host.Replicas.ImageOf(chain.Key)) - (older.OwnBytes ?? 0);
+                }
+
+                if (freed < LeastFreedBytes)
+                {
+                    run.ForEach(one => users.Remove(one.Files.Id));
+                }
+
+                (older, run) = (copy, []);
+            }
+        }
+
+        return quota with { Users = [.. users.Values] };
     }
 
     // A clone owns more with each write to the image.
@@ -119,9 +173,9 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
         return s_countPause + (CountingShare * host.Time.GetElapsedTime(start));
     }
 
-    // Asks the metadata, which takes too long for each look. A clone needs its source, a rollback its undo,
-    // and a standby its newest point; what it has kept of its own past cannot be fetched again.
-    public static SpaceUser? VictimOf(
+    // Asks the metadata, which takes too long for each look. A clone or a rollback needs its source, and a
+    // standby its newest point; what it has kept of its own past cannot be fetched again.
+    public static SnapshotQuota Ranked(
         SnapshotQuota quota, KeptCopy[] kept, ClusterState state, DateTimeOffset now)
     {
         var copies = kept.ToDictionary(copy => copy.Files.Id, StringComparer.Ordinal);
@@ -136,7 +190,7 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
                 volume.RetentionRules(state), ScheduledSnapshot.Among(volume.Snapshots), now)
                 .HeldByEndedRules(),
             (volume, one) => (volume.Id, one.Name)).ToHashSet();
-        return (quota with { Users = [.. quota.Users.Select(Rank)] }).Victim;
+        return quota with { Users = [.. quota.Users.Select(Rank)] };
 
         SpaceUser Rank(SpaceUser user)
         {
@@ -147,32 +201,15 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
             }
 
             StandbyRecord? standby = standbys.GetValueOrDefault(volume.Id);
-            SpaceUse use = user.Use;
-            if (ofEndedRules.Contains((volume.Id, snapshot.Name)))
-            {
-                // Its operator was told that it stays, and no newer one takes its place.
-                use = use == SpaceUse.ScheduledAndRead ? SpaceUse.ManualAndRead : SpaceUse.Manual;
-            }
 
-            if (snapshot.IsIndispensable(volume, standby))
+            // The operator was told that the snapshots of an ended rule stay.
+            bool isNeeded = ofEndedRules.Contains((volume.Id, snapshot.Name)) || sources.Contains(copy.Key) ||
+                standby?.Diverged == snapshot.Name || standby?.Point?.Name == snapshot.Name;
+            return user with
             {
-                use = SpaceUse.Indispensable;
-            }
-            else if (sources.Contains(copy.Key) || volume.Restore?.Undo == snapshot.Name ||
-                standby?.Diverged == snapshot.Name)
-            {
-                use = SpaceUse.ManualAndRead;
-            }
-            else if (standby?.Point?.Name == snapshot.Name)
-            {
-                use = SpaceUse.Manual;
-            }
-            else if (use == SpaceUse.Manual && snapshot.IsSurplus(state, volume, copy.Record.Replica.Replica))
-            {
-                use = SpaceUse.Surplus;
-            }
-
-            return user with { Use = use, IsOfStandby = standby is not null, IsPoint = snapshot.IsPoint() };
+                Use = isNeeded ? SpaceUse.Lasting : user.Use, IsOfStandby = standby is not null,
+                IsPoint = snapshot.IsPoint(),
+            };
         }
     }
 }

@@ -62,7 +62,8 @@ internal sealed class SpaceSurvey(SnapshotStore store, VolumeServices host)
         bool mayDrop = quota.Users.ExceptBy(
             copies.Where(copy => sources.Contains(copy.Key)).Select(copy => copy.Files.Id), user => user.Id,
             StringComparer.Ordinal).Any(user => user.Use != SpaceUse.Cut);
-        return new(disk, quota.FreeBytes, mayDrop ? quota.ReserveBytes : 0)
+        long freeBytes = mayDrop ? quota.FreeBytes : Math.Max(0, quota.FreeBytes - quota.FloorBytes);
+        return new(disk, freeBytes, mayDrop ? quota.ReserveBytes : 0)
         {
             OlderPointBytes = OlderPointBytes(replica.Volume, quota, copies, state),
             UnusedShareBytes = quota.UnusedShareBytes,
