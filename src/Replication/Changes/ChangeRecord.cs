@@ -12,7 +12,7 @@ namespace Ublk.Replication.Changes;
 /// block (8 each). Entry 0 covers the whole region, and takes over the sequence of an entry that must give
 /// way. So what is listed since any position can only grow.
 /// </remarks>
-internal sealed class ChangeRecord
+internal sealed class ChangeRecord : IChangedBlocks
 {
     /// <summary>Regions in a table, which is made at the first change of a part of one of them.</summary>
     public const int TableRegions = 64;
@@ -33,11 +33,11 @@ internal sealed class ChangeRecord
 
     public int TableCount { get; private set; }
 
-    /// <summary>The tables with their numbers, ascending.</summary>
-    public IEnumerable<(int Number, ulong[] Entries)> Tables =>
-        from one in _tables.Index() where one.Item is not null select (one.Index, one.Item);
+    /// <summary>The numbers of the tables, ascending.</summary>
+    public IEnumerable<int> Numbers =>
+        from one in _tables.Index() where one.Item is not null select one.Index;
 
-    /// <summary>Restores a record from its <see cref="Base"/> and its <see cref="Tables"/>.</summary>
+    /// <summary>Restores a record from its <see cref="Base"/> and its tables.</summary>
     public static ChangeRecord Of(ulong start, IReadOnlyList<(int Number, ulong[] Entries)> tables)
     {
         var record = new ChangeRecord { Base = start, TableCount = tables.Count };
@@ -82,16 +82,16 @@ internal sealed class ChangeRecord
         Put(ref entries[at], AboveBase(sequence), first, end);
     }
 
-    /// <summary>The blocks of a region that may have changed after a position.</summary>
-    /// <param name="version">The region's version.</param>
-    public BlockSet Since(ulong position, int region, ulong version)
-    {
-        if (version <= position)
-        {
-            return default;
-        }
+    /// <inheritdoc/>
+    public BlockSet Since(ulong position, int region, ulong version) =>
+        version <= position ? default : Since(position, region, TableOf(region), Base);
 
-        if (TableOf(region) is not { } table)
+    /// <summary>The blocks of a region whose version is above a position.</summary>
+    /// <param name="table">The region's table; null if it has none.</param>
+    /// <param name="start">The <see cref="Base"/> of its record.</param>
+    public static BlockSet Since(ulong position, int region, ulong[]? table, ulong start)
+    {
+        if (table is null)
         {
             return BlockSet.All;
         }
@@ -101,7 +101,7 @@ internal sealed class ChangeRecord
         {
             // Entry 0 is read last, because it is written before another one gives way.
             ulong entry = Volatile.Read(ref table[region % TableRegions * RegionEntries + at]);
-            if (Base + (entry >> SequenceShift) > position)
+            if (start + (entry >> SequenceShift) > position)
             {
                 blocks |= BlockSet.Of(FirstOf(entry), EndOf(entry));
             }
@@ -109,6 +109,9 @@ internal sealed class ChangeRecord
 
         return blocks;
     }
+
+    /// <summary>The table with a number; null if there is none.</summary>
+    public ulong[]? TableAt(int number) => number < _tables.Length ? _tables[number] : null;
 
     private static int FirstOf(ulong entry) => (byte)(entry >> FirstShift);
 
@@ -139,8 +142,7 @@ internal sealed class ChangeRecord
 
     private ulong AboveBase(ulong sequence) => Math.Max(sequence, Base) - Base;
 
-    private ulong[]? TableOf(int region) =>
-        region / TableRegions < _tables.Length ? _tables[region / TableRegions] : null;
+    private ulong[]? TableOf(int region) => TableAt(region / TableRegions);
 
     private void DropTableOf(int region)
     {

@@ -6,7 +6,7 @@ namespace Ublk.Replication.Changes;
 
 /// <summary>
 /// The stored form of a <see cref="ChangeRecord"/> (docs/internals/disk-format.md, "Changed blocks"). It may
-/// be lost at any time, so it is never synced, and a file that cannot be used counts as none.
+/// be lost at any time, and a file that cannot be used counts as none.
 /// </summary>
 /// <param name="Position">A replica's last record of its ring, or a snapshot's last operation.</param>
 /// <param name="Checksum">The checksum of that record of the ring; 0 for a snapshot.</param>
@@ -16,64 +16,14 @@ namespace Ublk.Replication.Changes;
 internal sealed record SavedChanges(
     ChangeRecord Record, ulong Position, uint Checksum = 0, ulong Clearable = 0)
 {
-    private const int MaxTableNumber =
-        (int)(StoreFormat.MaxVolumeBytes / StoreFormat.RegionBytes / ChangeRecord.TableRegions) - 1;
-
-    private static readonly ulong s_magic = BitConverter.ToUInt64("UBLKCHG1"u8);
+    /// <summary>How much of the file is read or written at once.</summary>
+    public const int PieceBytes = 1 << 16;
 
     /// <summary>The file of a replica's image, or of a snapshot's.</summary>
     public static string PathOf(string image) => image + StoreFormat.ChangesEnding;
 
     /// <summary>Reads the file of an image; null if there is none that can be used. Blocks.</summary>
-    public static SavedChanges? Load(string image)
-    {
-        try
-        {
-            using FileStream? file = File.Exists(PathOf(image)) ? File.OpenRead(PathOf(image)) : null;
-            return file is null ? null : Read(file);
-        }
-        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
-        {
-            return null;
-        }
-    }
-
-    /// <summary>Null if the bytes are damaged, cut short or of another format.</summary>
-    public static SavedChanges? Read(Stream stream)
-    {
-        uint crc = 0;
-        ulong[]? ReadWords(int count)
-        {
-            ulong[] words = new ulong[count];
-            Span<byte> bytes = MemoryMarshal.AsBytes(words.AsSpan());
-            int length = stream.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false);
-            crc = Crc32C.Append(crc, bytes);
-            return length == bytes.Length ? words : null;
-        }
-
-        if (ReadWords(6) is not
-            [var magic, var position, var checksum, var clearable, var start, var count] ||
-            magic != s_magic || count > ChangeRecord.MaxTables)
-        {
-            return null;
-        }
-
-        List<(int Number, ulong[] Entries)> tables = [];
-        while (tables.Count < (int)count)
-        {
-            if (ReadWords(1) is not [<= MaxTableNumber and var number] ||
-                ReadWords(ChangeRecord.TableEntries) is not { } entries)
-            {
-                return null;
-            }
-
-            tables.Add(((int)number, entries));
-        }
-
-        uint expected = crc;
-        return ReadWords(1) is [var found] && found == expected
-            ? new(ChangeRecord.Of(start, tables), position, (uint)checksum, clearable) : null;
-    }
+    public static SavedChanges? Load(string image) => ChangesFile.Use(image, file => file.Load());
 
     /// <summary>Writes the file of an image, if its disk takes it. Blocks.</summary>
     public void Save(string image)
@@ -82,10 +32,10 @@ internal sealed record SavedChanges(
         {
             using var file = new FileStream(PathOf(image), new FileStreamOptions
             {
-                Mode = FileMode.Create, Access = FileAccess.Write, BufferSize = 1 << 16,
+                Mode = FileMode.Create, Access = FileAccess.Write, BufferSize = 0,
                 UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
             });
-            Write(file);
+            Write(file.Write, earlierNumbers: []);
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
@@ -93,20 +43,39 @@ internal sealed record SavedChanges(
         }
     }
 
-    public void Write(Stream stream)
+    /// <summary>Produces the bytes of the file.</summary>
+    /// <param name="put">Gets them in pieces of <see cref="PieceBytes"/>; the last may be shorter.</param>
+    /// <param name="earlierNumbers">
+    /// The tables of an earlier file. They keep their places, so that the two files differ little.
+    /// </param>
+    public void Write(Action<ReadOnlySpan<byte>> put, IEnumerable<int> earlierNumbers)
     {
-        uint crc = 0;
+        ulong[] piece = new ulong[PieceBytes / sizeof(ulong)];
+        (int filled, uint crc) = (0, 0);
         void WriteWords(params ReadOnlySpan<ulong> words)
         {
             crc = Crc32C.Append(crc, MemoryMarshal.AsBytes(words));
-            stream.Write(MemoryMarshal.AsBytes(words));
+            while (!words.IsEmpty)
+            {
+                if (filled == piece.Length)
+                {
+                    put(MemoryMarshal.AsBytes(piece.AsSpan()));
+                    filled = 0;
+                }
+
+                int count = Math.Min(words.Length, piece.Length - filled);
+                words[..count].CopyTo(piece.AsSpan(filled));
+                words = words[count..];
+                filled += count;
+            }
         }
 
-        WriteWords(s_magic, Position, Checksum, Clearable, Record.Base, (ulong)Record.TableCount);
+        WriteWords(ChangesFile.Magic, Position, Checksum, Clearable, Record.Base, (ulong)Record.TableCount);
         ulong[] copy = new ulong[ChangeRecord.TableEntries];
-        foreach ((int number, ulong[] entries) in Record.Tables)
+        foreach (int number in Arrange([.. earlierNumbers.Take(Record.TableCount)]))
         {
             // Backwards, as in ChangeRecord.Since: the replica may be adding changes.
+            ulong[] entries = Record.TableAt(number)!;
             for (int at = copy.Length - 1; at >= 0; at--)
             {
                 copy[at] = Volatile.Read(ref entries[at]);
@@ -117,5 +86,17 @@ internal sealed record SavedChanges(
         }
 
         WriteWords(crc);
+        put(MemoryMarshal.AsBytes(piece.AsSpan(0, filled)));
+    }
+
+    // A table without a place takes that of one which is gone, or else goes to the end.
+    private IEnumerable<int> Arrange(int[] earlier)
+    {
+        var unplaced = new Queue<int>(Record.Numbers.Except(earlier));
+        for (int place = 0; place < Record.TableCount; place++)
+        {
+            bool isKept = place < earlier.Length && Record.TableAt(earlier[place]) is not null;
+            yield return isKept ? earlier[place] : unplaced.Dequeue();
+        }
     }
 }

@@ -117,10 +117,10 @@ internal sealed class ReplicaCuts(
     private ChangeTable Table(ulong sequence)
     {
         MetadataState state = context.State;
-        var versions = new RegionVersions(state.Versions.Regions);
-        for (int region = 0; region < versions.Regions; region++)
+        var versions = new VersionRuns();
+        for (int region = 0; region < state.Versions.Regions; region++)
         {
-            versions[region] = context.Live.Version(region);
+            versions.Append(1, context.Live.Version(region));
         }
 
         return new ChangeTable(

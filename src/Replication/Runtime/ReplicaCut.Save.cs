@@ -22,6 +22,9 @@ public sealed partial class ReplicaCut
     /// <summary>Whether it was saved into the predecessor's <see cref="SpareImage"/>.</summary>
     public bool HasUsedSpare { get; private set; }
 
+    /// <summary>What saving has written to the image, beside the blocks that it has cloned.</summary>
+    public long WrittenBytes { get; private set; }
+
     /// <summary>
     /// Saves the cut, for <see cref="SavedImage"/>. The files are synced, or deleted on failure.
     /// </summary>
@@ -36,7 +39,7 @@ public sealed partial class ReplicaCut
     {
         List<ByteRange>? changed = Predecessor is null ? null : _table.ChangedSince(Predecessor.Mark);
         HasUsedSpare = changed is not null && Predecessor!.SizeBytes == SizeBytes &&
-            SpareImage.TryTake(Predecessor.ImagePath, imagePath);
+            SpareImage.TryUse(Predecessor.ImagePath, imagePath);
         return SnapshotWriter.CreateAsync(
             imagePath, versionsPath, _table, changed is not null ? Predecessor : null, hasRoom, WriteAsync,
             hasImage: HasUsedSpare);
@@ -81,6 +84,7 @@ public sealed partial class ReplicaCut
                 hasSums && isCloned ? DataRanges.Common(data, changed!) : data,
                 isCloned ? writer.Sum : (ImageReading.Use)writer.Put + writer.Sum, pace, cancellationToken)
                 .ConfigureAwait(false);
+            WrittenBytes = writer.WrittenBytes;
             return isCloned ? SaveMethod.Reflink : SaveMethod.Copy;
         }
     }

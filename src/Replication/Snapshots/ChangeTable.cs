@@ -14,7 +14,7 @@ namespace Ublk.Replication.Snapshots;
 /// <param name="Versions">For each region, a sequence that is not below its last change.</param>
 internal sealed record ChangeTable(
     VolumeId Volume, long SizeBytes, int BlockBytes, ulong Sequence, HistoryPoint[] History,
-    RegionVersions Versions)
+    VersionRuns Versions)
 {
     // No sequence has this bit.
     private const ulong TaggedBit = 1ul << 63;
@@ -35,8 +35,9 @@ internal sealed record ChangeTable(
 
     /// <inheritdoc cref="IFrozenImage.ChangedAsync" path="/summary"/>
     /// <param name="since">The earlier moment.</param>
-    public List<ByteRange>? ChangedSince(ChangeMark since) =>
-        IsInPast(since) ? NewerThan(since.Sequence, Blocks) : null;
+    /// <param name="blocks">Stands in for <see cref="Blocks"/>.</param>
+    public List<ByteRange>? ChangedSince(ChangeMark since, IChangedBlocks? blocks = null) =>
+        IsInPast(since) ? NewerThan(since.Sequence, blocks ?? Blocks) : null;
 
     // An import begins epochs anew, and a loss ends an epoch before what was once durable.
     private bool IsInPast(ChangeMark mark)
@@ -88,14 +89,17 @@ internal sealed record ChangeTable(
     private bool MayHaveLostSince(int at) => History.Skip(at).Zip(History.Skip(at + 1))
         .Any(pair => pair.Second.Epoch - pair.First.Epoch >= EpochHistory.SkippedAtLoss / 2);
 
-    private List<ByteRange> NewerThan(ulong sequence, ChangeRecord blocks)
+    private List<ByteRange> NewerThan(ulong sequence, IChangedBlocks blocks)
     {
         List<ByteRange> ranges = [];
-        int end = Versions.Regions;
-        for (int at = Versions.NextOther(0, 0, end); at < end; at = Versions.NextOther(0, at + 1, end))
+        foreach ((int at, ulong version) in
+            from run in Versions.Runs
+            where run.Version > sequence
+            from region in Enumerable.Range(run.First, run.End - run.First)
+            select (region, run.Version))
         {
             (long offset, int length) = StoreFormat.RangeOfRegion(at, SizeBytes);
-            foreach ((int first, int stop) in blocks.Since(sequence, at, Versions[at]).Runs())
+            foreach ((int first, int stop) in blocks.Since(sequence, at, version).Runs())
             {
                 int start = first * BlockSet.BlockBytes;
                 if (start < length)

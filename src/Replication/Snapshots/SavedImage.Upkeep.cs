@@ -1,4 +1,5 @@
 using System.Buffers;
+using Ublk.Replication.Changes;
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Store;
 using Ublk.Uring.Native;
@@ -13,6 +14,13 @@ public sealed partial class SavedImage
     /// </summary>
     public string? Digest() => _sums?.WhileOpen(sums => SnapshotChecksums.DigestOf(sums, SizeBytes));
 
+    /// <summary>
+    /// The files of a snapshot that are cloned from its predecessor's: its checksums, and its record of
+    /// changed blocks. Neither need exist.
+    /// </summary>
+    public static string[] InheritedFiles(string imagePath, string versionsPath) =>
+        [SnapshotChecksums.PathOf(versionsPath), SavedChanges.PathOf(imagePath)];
+
     /// <summary>Gives it checksums, for which it is read once, unless it has them.</summary>
     public async Task AddChecksumsAsync(BackgroundPace pace, CancellationToken cancellationToken)
     {
@@ -26,7 +34,7 @@ public sealed partial class SavedImage
         {
             SnapshotWriter.Check(sums.Truncate(SnapshotChecksums.LengthOf(SizeBytes)), "extend");
             await this.ReadEachAsync(
-                Data(), new SnapshotWriter(_file, sums, _ => false).Sum, pace, cancellationToken)
+                Data(), new SnapshotWriter(_file, sums, _ => true).Sum, pace, cancellationToken)
                 .ConfigureAwait(false);
             SnapshotWriter.Check(sums.Sync(), "sync");
         }
@@ -77,7 +85,7 @@ public sealed partial class SavedImage
             writer.Put(piece.OffsetBytes, bytes.Span);
         }
 
-        // What was cloned after a deletion would be holes, or the blocks of a later snapshot.
+        // What was cloned after a deletion may be holes.
         _ = UseFile(_ => 0);
     }
 

@@ -25,11 +25,6 @@ public sealed partial class SavedImage : IFrozenImage
     /// <inheritdoc/>
     public ChangeMark Mark => _table.Mark;
 
-    /// <summary>Blocks at its first use.</summary>
-    internal ChangeTable Table => field ??=
-        SavedChanges.Load(_path) is { } saved && saved.Position == _table.Sequence
-            ? _table with { Blocks = saved.Record } : _table;
-
     internal string ImagePath => _path;
 
     internal FileHandle? Sums => _sums;
@@ -69,7 +64,7 @@ public sealed partial class SavedImage : IFrozenImage
     /// <inheritdoc/>
     public Task<IReadOnlyList<ByteRange>?> ChangedAsync(
         ChangeMark since, CancellationToken cancellationToken) =>
-        Task.Run<IReadOnlyList<ByteRange>?>(() => Table.ChangedSince(since), cancellationToken);
+        Task.Run<IReadOnlyList<ByteRange>?>(() => ChangedSince(since), cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask DisposeAsync()
@@ -78,14 +73,22 @@ public sealed partial class SavedImage : IFrozenImage
         return ValueTask.CompletedTask;
     }
 
+    /// <inheritdoc cref="ChangeTable.Written"/>
+    internal List<ByteRange> Written() => _table.Written();
+
+    /// <summary>The changes since a mark: in blocks if it has a sound record of them. Blocks.</summary>
+    internal List<ByteRange>? ChangedSince(ChangeMark since) => ChangesFile.Use(
+        _path, file => file.Position == _table.Sequence ? _table.ChangedSince(since, file) : null) ??
+        _table.ChangedSince(since);
+
     private void Close()
     {
         _file.Dispose();
         _sums?.Dispose();
     }
 
-    // The end is probed afterwards: what a file lacks that was cut short meanwhile would pass for zeros. A
-    // file that has lost its name may have become a spare, with the blocks of a later snapshot.
+    // The end is probed afterwards: what a file lacks that was cut short meanwhile would pass for zeros. The
+    // use of a deleted file ends, because its room is free only when it is closed.
     private T UseFile<T>(Func<FileHandle, T> use)
     {
         try

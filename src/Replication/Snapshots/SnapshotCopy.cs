@@ -35,7 +35,7 @@ public sealed class SnapshotCopy(IFrozenImage source, byte[] versions)
         IReadOnlyList<ByteRange> data = await source.DataAsync(cancellationToken).ConfigureAwait(false);
         await source.RequireSpaceAsync(data, SpaceBytes, pace, cancellationToken).ConfigureAwait(false);
         using FileHandle live = FileHandle.Open(ReplicaImage, FileAccess.Read);
-        List<ByteRange>? later = Neighbour?.Table.ChangedSince(_table.Mark);
+        List<ByteRange>? later = Neighbour?.ChangedSince(_table.Mark);
         IReadOnlyList<ByteRange>? changed = Neighbour is null ? null
             : later ?? await source.ChangedAsync(Neighbour.Mark, cancellationToken).ConfigureAwait(false);
         return await SnapshotWriter.CreateAsync(

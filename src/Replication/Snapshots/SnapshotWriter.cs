@@ -1,5 +1,6 @@
 using System.Buffers;
 using Ublk.Replication.Changes;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Store;
 using Ublk.Uring.Native;
 
@@ -19,6 +20,10 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
     private const long SyncBytes = 16 << 20;
 
     private long _unsyncedBytes;
+    private long _lastSumsBlock = -1;
+
+    /// <summary>What <see cref="Put"/> has written, without zeros.</summary>
+    public long WrittenBytes { get; private set; }
 
     /// <summary>Creates a snapshot's files. They are synced, or deleted on failure.</summary>
     /// <param name="earlier">
@@ -36,17 +41,14 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
             using FileHandle image =
                 hasImage ? FileHandle.Open(imagePath, FileAccess.ReadWrite) : Create(imagePath, []);
             using FileHandle sums = Create(sumsPath, []);
-            if (table.Blocks.TableCount > 0)
-            {
-                new SavedChanges(table.Blocks, table.Sequence).Save(imagePath);
-            }
-
+            var changes = new SnapshotChanges(imagePath, hasRoom);
+            changes.TrySave(table, earlier);
             _ = Xfs.LimitReservations(image);
             _ = Xfs.LimitReservations(sums);
             bool hasSums = earlier?.Sums is { } theirs && TryClone(sums, theirs, new ByteRange(0, 0));
             Check(sums.Truncate(SnapshotChecksums.LengthOf(table.SizeBytes)), "extend");
             Check(image.Truncate(table.SizeBytes), "extend");
-            var writer = new SnapshotWriter(image, sums, hasRoom);
+            var writer = new SnapshotWriter(image, sums, changes.HasRoomForData);
             T result = await write(writer, hasSums).ConfigureAwait(false);
             writer.Sync();
             Create(versionsPath, VersionsFile.Encode(table)).Dispose();
@@ -122,9 +124,9 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
         bool isKnown = image.ReadAt(found, offsetBytes) == found.Length;
         foreach ((int start, int length, bool isZeros) in DataRanges.Differences(bytes, isKnown ? found : []))
         {
-            if (!isZeros && !hasRoom(length))
+            if (!isZeros)
             {
-                throw new SnapshotException("the space for snapshots on the replica's disk is used up");
+                RequireRoom(length);
             }
 
             int result = isZeros
@@ -132,6 +134,7 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
                 : image.WriteAt(bytes.Slice(start, length), offsetBytes + start);
             Check(!isZeros && result >= 0 && result < length ? -Errno.ENOSPC : result, "write");
             _unsyncedBytes += length;
+            WrittenBytes += isZeros ? 0 : length;
         }
 
         if (_unsyncedBytes >= SyncBytes)
@@ -142,8 +145,19 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
     }
 
     /// <summary>Stores the checksums of such bytes.</summary>
-    public void Sum(long offsetBytes, ReadOnlySpan<byte> bytes) =>
+    public void Sum(long offsetBytes, ReadOnlySpan<byte> bytes)
+    {
+        // The calls ascend, and each block of the file takes its room once.
+        const int Block = BlockChecksum.BlockBytes;
+        long last = (SnapshotChecksums.LengthOf(offsetBytes + bytes.Length) - 1) / Block;
+        if (last != _lastSumsBlock)
+        {
+            RequireRoom(Block);
+            _lastSumsBlock = last;
+        }
+
         Check(SnapshotChecksums.Write(sums, offsetBytes, bytes), "write");
+    }
 
     /// <summary>Gives ranges the checksums of zeros. On XFS, each range waits for a disk write.</summary>
     public void ClearSums(IEnumerable<ByteRange> ranges)
@@ -168,5 +182,13 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
     {
         Check(image.Sync(), "sync");
         Check(sums.Sync(), "sync");
+    }
+
+    private void RequireRoom(long bytes)
+    {
+        if (!hasRoom(bytes))
+        {
+            throw new SnapshotException("the space for snapshots on the replica's disk is used up");
+        }
     }
 }

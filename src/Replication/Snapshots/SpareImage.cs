@@ -16,23 +16,50 @@ public static class SpareImage
     /// <summary>Gives the image of a deleted snapshot the blocks of a later one, durably.</summary>
     /// <param name="mark">That of the deleted snapshot, which has the size of the later one.</param>
     /// <returns>
-    /// The image's new path; null if the later one cannot tell what has changed, or cannot share its blocks.
+    /// The image's new path; null if somebody uses it, or if the later one cannot tell what has changed, or
+    /// cannot share its blocks.
     /// </returns>
     public static string? TryUpdate(string deletedImage, ChangeMark mark, SavedImage later)
     {
         if (new FileInfo(deletedImage).Length != later.SizeBytes ||
-            later.Table.ChangedSince(mark) is not { } changed)
+            later.ChangedSince(mark) is not { } changed)
         {
             return null;
         }
 
-        // Whoever still reads the deleted snapshot notices that its name is gone.
+        // The name goes first, so that nobody opens the deleted snapshot after the check.
         string path = deletedImage + ".next";
         File.Move(deletedImage, path, overwrite: true);
         using FileHandle file = FileHandle.Open(path, FileAccess.ReadWrite);
+        if (!file.IsOnlyUser(names: 1))
+        {
+            return null;
+        }
+
         using FileHandle source = FileHandle.Open(later.ImagePath, FileAccess.Read);
         return SnapshotWriter.StepsOf(changed, later.SizeBytes)
             .All(step => SnapshotWriter.TryClone(file, source, step)) && file.Sync() >= 0 ? path : null;
+    }
+
+    /// <summary>
+    /// Makes the spare of an image the next snapshot's; false if there is none. One that somebody uses, as
+    /// by copying the directory, is deleted instead.
+    /// </summary>
+    public static bool TryUse(string image, string newImage)
+    {
+        if (!TryTake(image, newImage))
+        {
+            return false;
+        }
+
+        using FileHandle file = FileHandle.Open(newImage, FileAccess.ReadWrite);
+        if (file.IsOnlyUser(names: 1))
+        {
+            return true;
+        }
+
+        File.Delete(newImage);
+        return false;
     }
 
     /// <summary>Renames the spare of an image, so that nobody else uses it; false if there is none.</summary>

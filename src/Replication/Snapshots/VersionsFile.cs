@@ -33,12 +33,10 @@ internal static class VersionsFile
             writer.Write(epoch.Sequence);
         }
 
-        RegionVersions versions = table.Versions;
-        for (int first = 0, end; first < versions.Regions; first = end)
+        foreach ((int first, int end, ulong version) in table.Versions.Runs)
         {
-            end = versions.NextOther(versions[first], first, versions.Regions);
             writer.Write(end - first);
-            writer.Write(versions[first]);
+            writer.Write(version);
         }
 
         // They come last, because the files of early releases end before them.
@@ -98,16 +96,16 @@ internal static class VersionsFile
             history[at] = new HistoryPoint(reader.ReadUInt64(), reader.ReadUInt64());
         }
 
-        var versions = new RegionVersions(MetadataState.RegionsOf(sizeBytes));
-        for (int first = 0, count; first < versions.Regions; first += count)
+        var versions = new VersionRuns();
+        for (int regions = MetadataState.RegionsOf(sizeBytes); versions.Regions < regions;)
         {
-            count = reader.ReadInt32();
-            if (count <= 0 || count > versions.Regions - first)
+            int count = reader.ReadInt32();
+            if (count <= 0 || count > regions - versions.Regions)
             {
                 return null;
             }
 
-            versions.Fill(first, count, reader.ReadUInt64());
+            versions.Append(count, reader.ReadUInt64());
         }
 
         var tags = new EpochTag[reader.BaseStream.Position < reader.BaseStream.Length ? epochs : 0];

@@ -304,7 +304,7 @@ public static class ReplicaFormat
             Fold(state, new EpochEntry(claim.Epoch, claim.Sequence));
             Fold(state, new DurableEntry(claim));
             Fold(state, new AppliedFloorEntry(claim));
-            foreach (ByteRange range in options.CloneOf?.Table.Written() ?? [new(0, options.SizeBytes)])
+            foreach (ByteRange range in options.CloneOf?.Written() ?? [new(0, options.SizeBytes)])
             {
                 uint first = (uint)(range.OffsetBytes / StoreFormat.RegionBytes);
                 uint count = (uint)MetadataState.RegionsOf(range.LengthBytes);

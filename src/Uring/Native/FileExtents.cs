@@ -78,10 +78,10 @@ public static class FileExtents
     /// </summary>
     /// <param name="otherPath">The other file; it need not exist.</param>
     /// <exception cref="IOException">A file cannot be opened.</exception>
-    public static long BytesBeyond(string path, string otherPath)
+    public static long BytesBeyond(string path, string? otherPath)
     {
         long bytes = BlockImage.AllocatedBytesOf(path);
-        foreach ((long start, long end) in Common(path, otherPath))
+        foreach ((long start, long end) in otherPath is null ? [] : Common(path, otherPath))
         {
             bytes -= end - start;
         }

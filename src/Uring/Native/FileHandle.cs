@@ -148,6 +148,27 @@ public sealed class FileHandle : SafeHandleZeroOrMinusOneIsInvalid
             ? Libc.Fallocate(Fd, Zeros, offsetBytes, lengthBytes) : result;
     }
 
+    /// <summary>
+    /// Whether the file has no other opening or mapping in any process, and no further name. False also if
+    /// the kernel does not tell. It grants a write lease only to a file's only opening (fcntl(2), "Leases").
+    /// </summary>
+    /// <param name="names">The hard links that the caller knows of.</param>
+    public unsafe bool IsOnlyUser(int names)
+    {
+        // An opening during the lease raises a signal, and the usual one would end this process.
+        if (Libc.FileControl(Fd, Libc.SetSignal, Libc.UrgentSignal) < 0 ||
+            Libc.FileControl(Fd, Libc.SetLease, Libc.WriteLease) < 0)
+        {
+            return false;
+        }
+
+        _ = Libc.FileControl(Fd, Libc.SetLease, Libc.NoLease);
+        byte empty = 0;
+        FileStatus status = default;
+        return Libc.Statx(Fd, &empty, FileStatus.EmptyPath, FileStatus.MaskBasic, &status) >= 0 &&
+            status.Links == names;
+    }
+
     /// <inheritdoc/>
     protected override bool ReleaseHandle()
     {

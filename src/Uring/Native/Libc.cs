@@ -27,6 +27,13 @@ internal static unsafe partial class Libc
     public const int GetFlags = 3;
     public const int SetFlags = 4;
 
+    /// <summary>F_SETSIG and F_SETLEASE of fcntl(2), F_WRLCK and F_UNLCK, and SIGURG.</summary>
+    public const int SetSignal = 10;
+    public const int SetLease = 1024;
+    public const int WriteLease = 1;
+    public const int NoLease = 2;
+    public const int UrgentSignal = 23;
+
     /// <summary>AT_FDCWD: relative paths start at the working directory.</summary>
     public const int CurrentDirectory = -100;
 
@@ -280,6 +287,7 @@ internal struct FileStatus
 
     [FieldOffset(0)] public uint Mask;
     [FieldOffset(4)] public uint BlockBytes;
+    [FieldOffset(16)] public uint Links;
     [FieldOffset(28)] public ushort Mode;
     [FieldOffset(32)] public ulong Inode;
     [FieldOffset(40)] public ulong Size;

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Replication.Snapshots;
@@ -47,12 +48,9 @@ public sealed class ChangedBlockTests
                 await cluster.AllCopiesAreRightAsync();
                 string path = SnapshotCluster.ImageOf(alpha, $"s{round - 2}")!;
                 FileIdentity file = IdentityOf(path);
-                await using var deleted = SavedImage.Open(path, Path.ChangeExtension(path, "versions"));
                 await alpha.DoAsync("snapshot", "delete", $"db@s{round - 2}", "--yes");
                 _ = cluster.Taken.Remove($"s{round - 2}");
                 await Wait.UntilAsync(() => SparesOf(alpha).Length == 1, "alpha has no spare image");
-                _ = await Assert.ThrowsAsync<SnapshotException>(
-                    async () => await deleted.ReadAsync(0, new byte[Block], default));
                 if (round == 4)
                 {
                     await RestartAsync(cluster, node => node.KillAsync());
@@ -100,8 +98,43 @@ public sealed class ChangedBlockTests
             await cluster.AllCopiesAreRightAsync();
         });
 
+    [Theory]
+    [InlineData("image")]
+    [InlineData("link")]
+    [InlineData("spare")]
+    public Task AFileInUseKeepsTheBytesOfItsSnapshot(string used) => OnOneXfsAsync(async cluster =>
+    {
+        TestNode node = cluster.Alpha;
+        await node.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 4 * Mebibyte });
+        async Task<byte[]> FillAndTakeAsync(int number)
+        {
+            byte[] bytes = await node.FillAsync("db", 4, seed: number);
+            _ = await node.TakeAsync(Of("db", $"s{number}"));
+            return bytes;
+        }
+
+        byte[] expected = await FillAndTakeAsync(0), second = await FillAndTakeAsync(1);
+        string path = SnapshotCluster.ImageOf(node, "s0")!, link = Path.Combine(node.Data, "link");
+        if (used == "link")
+        {
+            using var process = Process.Start("ln", [path, link]);
+            await process.WaitForExitAsync();
+        }
+
+        await using FileStream? image = used == "image" ? File.OpenRead(path) : null;
+        await node.DoAsync("snapshot", "delete", "db@s0", "--yes");
+        await Wait.UntilAsync(() => node.SnapshotCount() == 1, "the deleted snapshot has files");
+        await using FileStream? spare = used == "spare" ? File.OpenRead(Assert.Single(SparesOf(node))) : null;
+        AreSame(await FillAndTakeAsync(2), await node.BytesAsync("db@s2"));
+
+        await using FileStream file = image ?? spare ?? File.OpenRead(link);
+        using var found = new MemoryStream();
+        await file.CopyToAsync(found);
+        AreSame(used == "spare" ? second : expected, found.ToArray());
+    });
+
     [Fact]
-    public Task AnImagesExtentsAreExported() => Trials.OnDisksAsync(1, "xfs", async cluster =>
+    public Task AnImagesExtentsAreExported() => OnOneXfsAsync(async cluster =>
     {
         TestNode node = cluster.Alpha;
         node.Settings["web"] = node.Address;
@@ -112,6 +145,8 @@ public sealed class ChangedBlockTests
         await WitnessFindingTests.TheLeaderExportsAsync(
             [node], "qublk_replica_image_extents{volume=\"db\",replica=\"1\",node=\"alpha\"} 40");
     });
+
+    private static Task OnOneXfsAsync(Func<TestCluster, Task> test) => Trials.OnDisksAsync(1, "xfs", test);
 
     private static string[] SparesOf(TestNode node) =>
         Array.FindAll(node.SnapshotFiles(), file => file.EndsWith(".spare", StringComparison.Ordinal));

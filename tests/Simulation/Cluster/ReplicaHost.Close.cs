@@ -44,7 +44,7 @@ internal sealed partial class ReplicaHost
         if (machine.ChangesToSave is { } changes)
         {
             using var file = new MemoryStream();
-            changes.Write(file);
+            changes.Write(file.Write, earlierNumbers: []);
             _savedChanges = file.ToArray();
         }
 

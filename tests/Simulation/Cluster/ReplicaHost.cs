@@ -151,7 +151,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
             MustBeVoided = mustBeVoided,
             HasFailed = claim.HasFailed,
             Findings = found.Findings,
-            Changes = SavedChanges.Read(new MemoryStream(_savedChanges)),
+            Changes = ChangesFile.Check(new MemoryStream(_savedChanges))?.Load(),
         };
         if (Admit(loaded, page) is not { } opened)
         {

@@ -142,6 +142,11 @@ public sealed partial class AbiConstantTests
           NonBlocking O_NONBLOCK
           GetFlags F_GETFL
           SetFlags F_SETFL
+          SetSignal F_SETSIG
+          SetLease F_SETLEASE
+          WriteLease F_WRLCK
+          NoLease F_UNLCK
+          UrgentSignal SIGURG
           ProtectNone PROT_NONE
           ProtectRead PROT_READ
           ProtectWrite PROT_WRITE

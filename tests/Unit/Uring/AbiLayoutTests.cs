@@ -108,6 +108,7 @@ public sealed class AbiLayoutTests
         FileStatus statx
           Mask stx_mask
           BlockBytes stx_blksize
+          Links stx_nlink
           Mode stx_mode
           Inode stx_ino
           Size stx_size

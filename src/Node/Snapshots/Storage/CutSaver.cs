@@ -13,21 +13,26 @@ internal static class CutSaver
     /// <summary>The end of the hold drops the cut, which stops the saving.</summary>
     public static async Task SaveAsync(SnapshotStore store, SnapshotLease lease, ReplicaCut cut)
     {
-        SnapshotQuota? refusing = null;
         long unused = 0;
+
+        // A refusal takes nothing, because the saving goes on if only the record of changed blocks gets it.
         bool HasRoom(long bytes)
         {
             if (bytes > unused)
             {
-                SnapshotQuota quota = store.Quota(lease.Disk);
-                long granted = Math.Min(quota.AvailableBytes, Math.Max(bytes, GrantBytes));
+                long available = store.Quota(lease.Disk).AvailableBytes;
+                if (bytes > unused + available)
+                {
+                    throw new NoRoomException("the space for snapshots is used up", available);
+                }
+
+                long granted = Math.Min(available, Math.Max(bytes, GrantBytes));
                 lease.SavingBytes += granted;
                 unused += granted;
-                refusing = bytes > unused ? quota : null;
             }
 
             unused -= bytes;
-            return refusing is null;
+            return true;
         }
 
         try
@@ -49,8 +54,9 @@ internal static class CutSaver
                 "are left for snapshots ('serve --snapshot-room')",
                 "see 'qublk snapshot list'");
         }
-        catch (IOException) when (refusing is { } quota)
+        catch (NoRoomException)
         {
+            SnapshotQuota quota = store.Quota(lease.Disk);
             throw new CommandException(ExitCode.Failure,
                 $"node {store.NodeName} has no space for snapshot {lease.Volume}@{lease.Name}: its " +
                 $"snapshots may take {Sizes.Format(quota.LimitBytes)} ('serve --snapshot-room'), and must " +

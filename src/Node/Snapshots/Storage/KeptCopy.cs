@@ -11,6 +11,9 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
 {
     private long _ownBytes = -1;
 
+    // The part of the last count that was not the image's.
+    private long _besideImageBytes;
+
     public SnapshotFiles Files => files;
 
     public CopyRecord Record { get; set; } = record;
@@ -33,6 +36,8 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
     /// <summary>Blocks.</summary>
     /// <exception cref="IOException">A file is missing or damaged.</exception>
     public SavedImage Open() => SavedImage.Open(files.Image, files.Versions);
+
+    public DateTimeOffset TakenAt => Record.TakenAt;
 
     public bool IsDamaged => Record.IsDamaged;
 
@@ -65,8 +70,18 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
     }
 
     /// <summary>Stands in for a count, which goes through all extents, until the next one. Blocks.</summary>
-    public void Estimate(long ownBytes) =>
-        (OwnBytes, DataBytes) = (ownBytes, BlockImage.AllocatedBytesOf(files.Image));
+    /// <param name="imageBytes">What its image has of its own.</param>
+    public void Estimate(long imageBytes) => (OwnBytes, DataBytes) =
+        (imageBytes + CountBesideImage(newer: null), BlockImage.AllocatedBytesOf(files.Image));
+
+    /// <summary>
+    /// Gives up the room that a new copy has inherited, which would count twice until the next count. Blocks.
+    /// </summary>
+    public void ShareWith(KeptCopy newer)
+    {
+        long imageBytes = Math.Max(0, (OwnBytes ?? 0) - _besideImageBytes);
+        OwnBytes = OwnBytes is null ? null : imageBytes + CountBesideImage(newer);
+    }
 
     /// <summary>
     /// Counts its own room. A block that has left the image never returns, so only the next newer file can
@@ -80,11 +95,28 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
         {
             DataBytes = BlockImage.AllocatedBytesOf(files.Image);
             return FileExtents.BytesBeyond(files.Image, newer?.Files.Image ?? image) +
-                new FileInfo(files.Versions).Length;
+                CountBesideImage(newer);
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
             return 0; // It is being deleted; or its next reader learns what is wrong.
+        }
+    }
+
+    private long CountBesideImage(KeptCopy? newer)
+    {
+        string[] own = SavedImage.InheritedFiles(files.Image, files.Versions);
+        string[] theirs =
+            newer is null ? [] : SavedImage.InheritedFiles(newer.Files.Image, newer.Files.Versions);
+        try
+        {
+            return _besideImageBytes = new FileInfo(files.Versions).Length + own.Index()
+                .Where(one => File.Exists(one.Item))
+                .Sum(one => FileExtents.BytesBeyond(one.Item, theirs.ElementAtOrDefault(one.Index)));
+        }
+        catch (Exception failure) when (ExitCodes.Of(failure) is not null)
+        {
+            return _besideImageBytes; // One of the two is being deleted.
         }
     }
 }

@@ -1,5 +1,4 @@
 using System.Text.Json;
-using Microsoft.Win32.SafeHandles;
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Snapshots;
@@ -89,7 +88,10 @@ internal sealed record SnapshotFiles(string Folder, string Id)
             Private);
     }
 
-    /// <summary>Deletes whatever exists of the snapshot. Its room is free afterwards.</summary>
+    /// <summary>
+    /// Deletes whatever exists of the snapshot. Its room is free afterwards, except that of a file which
+    /// somebody still uses: that keeps its bytes.
+    /// </summary>
     public void Delete()
     {
         if (!Directory.Exists(Folder))
@@ -101,7 +103,7 @@ internal sealed record SnapshotFiles(string Folder, string Id)
 
         // The next snapshot may be taking the spare at this moment.
         _ = SpareImage.TryTake(Image, newPath: Image + ".unused");
-        Array.ForEach(Directory.GetFiles(Folder, $"{Path.GetFileName(Image)}*"), Empty);
+        Array.ForEach(Directory.GetFiles(Folder, $"{Path.GetFileName(Image)}*"), DeleteInSteps);
         foreach (string file in Directory.GetFiles(Folder, $"{Id}.*"))
         {
             File.Delete(file);
@@ -120,16 +122,23 @@ internal sealed record SnapshotFiles(string Folder, string Id)
         }
     }
 
-    private static void Empty(string path)
+    private static void DeleteInSteps(string path)
     {
-        if (File.Exists(path))
+        _ = FileHandle.TryOpen(path, FileAccess.ReadWrite, OpenOptions.None, out FileHandle? file);
+        using (file)
         {
-            using SafeFileHandle image = File.OpenHandle(
-                path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete);
-            for (long length = RandomAccess.GetLength(image); length > 0;)
+            // The name goes first, so that nobody opens the file after the check.
+            File.Delete(path);
+            if (file is null || !file.IsOnlyUser(names: 0))
             {
+                return;
+            }
+
+            for (long length = FileFacts.Of(file)?.SizeBytes ?? 0; length > 0;)
+            {
+                // If a step fails, the closing frees the rest.
                 length = Math.Max(0, length - StepBytes);
-                RandomAccess.SetLength(image, length);
+                _ = file.Truncate(length);
             }
         }
     }

@@ -58,6 +58,18 @@ internal sealed class SnapshotLease
     /// <summary>Completes when it has ended, and its room is free.</summary>
     public Task Gone { get; set; } = Task.CompletedTask;
 
+    /// <summary>What its user is told once it has ended; null while it lasts.</summary>
+    public string? Refusal
+    {
+        get
+        {
+            string? end =
+                Shortage is not null && Cut?.Problem is { } problem ? $"{problem}. {Shortage}" : End;
+            return end is null
+                ? null : $"the {(Cut is null ? "reading" : "cut")} of volume {Volume} has ended: {end}";
+        }
+    }
+
     /// <summary>The record that makes its saved cut a copy of a snapshot.</summary>
     public CopyRecord RecordOf(PeerKeepRequest request) => Name is null || Method is not { } method
         ? throw new CommandException(ExitCode.Busy, $"the cut of volume {Volume} is not saved")
@@ -76,7 +88,7 @@ internal sealed class SnapshotLease
         var copy = new KeptCopy(Files, RecordOf(request)) { KeptAt = keptAt };
         if (Cut!.HasUsedSpare)
         {
-            copy.Estimate(SavingBytes);
+            copy.Estimate(Cut.WrittenBytes);
         }
 
         return copy;

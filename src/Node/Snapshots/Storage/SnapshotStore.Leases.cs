@@ -15,8 +15,8 @@ internal sealed partial class SnapshotStore
 
     private static readonly TimeSpan s_saveWait = TimeSpan.FromSeconds(2);
 
-    // A hold that has ended stays for the rest of its lease, so that its user learns why.
     private readonly Dictionary<string, SnapshotLease> _leases = new(StringComparer.Ordinal);
+    private readonly EndedHolds _ended = new(host.Time);
 
     private IEnumerable<SnapshotLease> Lasting => _leases.Values.Where(lease => lease.End is null);
 
@@ -55,7 +55,9 @@ internal sealed partial class SnapshotStore
             Disk = disk, Files = files, Volume = request.Volume, Replica = request.Replica,
             Name = request.Name, Image = cut,
             Facts = HoldFacts.Of(request.Id, cut), Since = host.Time.GetUtcNow(),
-            Shortage = request.Name is null && quota.TemporaryBytes == 0 ? quota.Shortage : null,
+            Shortage = request.Name is null && quota.TemporaryBytes == 0
+                ? $"Node {NodeName} has no space to keep the old data of changed blocks: {quota.Shortage}"
+                : null,
         });
     }
 
@@ -118,7 +120,7 @@ internal sealed partial class SnapshotStore
                 $"if that command was killed, try again in {SnapshotRpcs.Lease.TotalSeconds} s");
         }
 
-        if (Lasting.Count() >= MostHolds || _leases.ContainsKey(lease.Facts.Id))
+        if (Lasting.Count() >= MostHolds || _leases.ContainsKey(lease.Facts.Id) || _ended.Has(lease.Facts.Id))
         {
             return new(ExitCode.Busy,
                 $"node {NodeName} has {MostHolds} cuts and readings", "wait for some to end");
@@ -131,18 +133,9 @@ internal sealed partial class SnapshotStore
     {
         lock (_lock)
         {
-            SnapshotLease lease = _leases.GetValueOrDefault(id) ??
-                throw new CommandException(ExitCode.NotFound,
-                $"node {NodeName} does not have that cut or reading any more: it was closed, its lease ran " +
-                "out, or the daemon has restarted",
-                "begin again");
-            string? end = lease is { Shortage: { } shortage, Cut.Problem: { } problem }
-                ? $"{problem}. Node {NodeName} has no space to keep the old data of changed blocks: " +
-                    shortage
-                : lease.End;
-            lease.RenewedAt = end is null ? host.Time.GetTimestamp() : throw new CommandException(
-                ExitCode.NotFound,
-                $"the {(lease.Cut is null ? "reading" : "cut")} of volume {lease.Volume} has ended: {end}");
+            SnapshotLease lease = _leases.GetValueOrDefault(id) ?? throw _ended.FailureOf(id, NodeName);
+            lease.RenewedAt = lease.Refusal is { } refusal
+                ? throw new CommandException(ExitCode.NotFound, refusal) : host.Time.GetTimestamp();
             return lease;
         }
     }
@@ -227,12 +220,7 @@ internal sealed partial class SnapshotStore
     {
         lock (_lock)
         {
-            if (!_leases.TryGetValue(id, out SnapshotLease? lease))
-            {
-                return Task.CompletedTask;
-            }
-
-            return End(lease, why);
+            return _leases.TryGetValue(id, out SnapshotLease? lease) ? End(lease, why) : Task.CompletedTask;
         }
     }
 
@@ -242,10 +230,24 @@ internal sealed partial class SnapshotStore
         if (lease.End is null)
         {
             lease.End = why;
-            lease.Gone = Task.Run(() => ReleaseAsync(lease, why));
+            lease.Gone = Task.Run(() => ForgetAsync(lease, ReleaseAsync(lease, why)));
         }
 
         return lease.Gone;
+    }
+
+    private async Task ForgetAsync(SnapshotLease lease, Task release)
+    {
+        await release.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        lock (_lock)
+        {
+            if (_leases.Remove(lease.Facts.Id))
+            {
+                _ended.Add(lease);
+            }
+        }
+
+        await release;
     }
 
     private async Task ReleaseAsync(SnapshotLease lease, string why)
@@ -272,27 +274,14 @@ internal sealed partial class SnapshotStore
         List<(string Volume, string? Problem)> news = [];
         lock (_lock)
         {
-            foreach (SnapshotLease lease in _leases.Values.ToArray())
+            _ended.RemoveExpired();
+            foreach (SnapshotLease lease in Lasting)
             {
-                if (lease is { End: null, Saving: null, Cut.Problem: { } problem })
+                string? problem = lease.Saving is null ? lease.Cut?.Problem : null;
+                if (problem is not null || host.Time.GetElapsedTime(lease.RenewedAt) > SnapshotRpcs.Lease)
                 {
-                    news.Add((lease.Volume, problem));
-                    _ = End(lease, problem);
-                }
-
-                if (host.Time.GetElapsedTime(lease.RenewedAt) <= SnapshotRpcs.Lease)
-                {
-                    continue;
-                }
-
-                if (lease is { End: null, Cut: not null })
-                {
-                    news.Add((lease.Volume, null));
-                }
-
-                if (End(lease, "its lease ran out").IsCompleted)
-                {
-                    _ = _leases.Remove(lease.Facts.Id);
+                    news.AddRange(lease.Cut is null ? [] : [(lease.Volume, problem)]);
+                    _ = End(lease, problem ?? "its lease ran out");
                 }
             }
         }

@@ -43,7 +43,7 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
         {
             lock (_lock)
             {
-                return _kept.Count + _leases.Count == 0;
+                return _kept.Count + _leases.Count + _ended.Count == 0;
             }
         }
     }
@@ -296,12 +296,11 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
 
     private void Add(KeptCopy copy)
     {
-        KeptCopy? newer = Copies
-            .Where(
-                one => one.Record.Replica == copy.Record.Replica && one.Record.TakenAt > copy.Record.TakenAt)
-            .MinBy(one => one.Record.TakenAt);
+        KeptCopy[] chain = Array.FindAll(Copies, one => one.Record.Replica == copy.Record.Replica);
+        KeptCopy? newer = chain.Where(one => one.TakenAt > copy.TakenAt).MinBy(one => one.TakenAt);
         copy.OwnBytes ??= copy.CountBytes(newer, host.Replicas.ImageOf(copy.Record.Replica));
         copy.Files.Write(copy.Record);
+        chain.Where(one => one.TakenAt < copy.TakenAt).MaxBy(one => one.TakenAt)?.ShareWith(copy);
         Note(copy);
     }
 

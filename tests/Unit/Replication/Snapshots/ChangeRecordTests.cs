@@ -88,23 +88,42 @@ public sealed class ChangeRecordTests : IDisposable
     {
         Write(65, 2, 4, sequence: 0x105);
         using var stream = new MemoryStream();
-        new SavedChanges(_record, Position: 7, Checksum: 8, Clearable: 9).Write(stream);
+        new SavedChanges(_record, Position: 7, Checksum: 8, Clearable: 9).Write(stream.Write, []);
         byte[] file = stream.ToArray();
         Assert.Equal(
             "55424C4B43484731" + "0700000000000000" + "0800000000000000" + "0900000000000000" +
             "0000000000000000" + "0100000000000000" + "0100000000000000", // base, tables, the first's number
             Convert.ToHexString(file, 0, 56));
         Assert.Equal("FF00000000000000" + "0302050100000000", Convert.ToHexString(file, 56 + 128, 16));
-        SavedChanges read = SavedChanges.Read(new MemoryStream(file))!;
+        SavedChanges read = ChangesFile.Check(new MemoryStream(file))!.Load();
         Assert.Equal((7ul, 8u, 9ul), (read.Position, read.Checksum, read.Clearable));
         Assert.Equal(BlockSet.Of(2, 4), read.Record.Since(0x104, 65, 0x105));
         for (int at = 0; at < file.Length; at++)
         {
-            Assert.Null(SavedChanges.Read(new MemoryStream(file, 0, at)));
+            Assert.Null(ChangesFile.Check(new MemoryStream(file, 0, at)));
             file[at] ^= 0x10;
-            Assert.Null(SavedChanges.Read(new MemoryStream(file)));
+            Assert.Null(ChangesFile.Check(new MemoryStream(file)));
             file[at] ^= 0x10;
         }
+    }
+
+    [Fact]
+    public void TablesKeepTheirPlacesInTheNextFile()
+    {
+        int[] numbers = [.. Enumerable.Range(1, 20)];
+        Array.ForEach(numbers, number => Write(number * ChangeRecord.TableRegions, number, 30, sequence: 1));
+        Write(0, 0, 1, sequence: 2);
+        Write(30 * ChangeRecord.TableRegions, 5, 6, sequence: 3);
+        Write(2 * ChangeRecord.TableRegions, 0, 1, RegionVersions.Unknown);
+        using var stream = new MemoryStream();
+        new SavedChanges(_record, Position: 3).Write(stream.Write, numbers);
+        Assert.Equal(ChangesFile.LengthOf(21), stream.Length);
+        stream.Position = 0;
+        ChangesFile file = ChangesFile.Check(stream)!;
+        Assert.Equal([1, 0, .. numbers[2..], 30], file.Numbers);
+        Assert.All(
+            Enumerable.Range(0, 32 * ChangeRecord.TableRegions),
+            region => Assert.Equal(Since(0, region), file.Since(0, region, _live.Version(region))));
     }
 
     public void Dispose() => _memory.Dispose();

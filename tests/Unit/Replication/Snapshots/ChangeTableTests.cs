@@ -136,7 +136,11 @@ public sealed class ChangeTableTests
     private static ChangeTable Tagged(ulong nonce, bool followsAbsence = false) =>
         Table() with { Tags = [default, EpochTag.Of(nonce, followsAbsence)] };
 
-    private static ChangeTable Table() => new(
-        s_volume, 5 * MiB + MiB / 2, 4096, 2_000_000, s_history,
-        new RegionVersions(6) { [1] = 150, [2] = 151, [3] = RegionVersions.Unknown, [5] = 2_000_000 });
+    private static ChangeTable Table()
+    {
+        var versions = new VersionRuns();
+        ulong[] each = [0, 150, 151, RegionVersions.Unknown, 0, 2_000_000];
+        Array.ForEach(each, one => versions.Append(1, one));
+        return new(s_volume, 5 * MiB + MiB / 2, 4096, 2_000_000, s_history, versions);
+    }
 }
