@@ -48,6 +48,8 @@ public sealed class SnapshotCostTests
             ChangeMark next = await TakeAsync(node, $"s{round}");
             await AssertChangeAsync(node, $"s{round}", mark, new(offset, Block), written: offset);
             mark = next;
+            TestContext.Current.TestOutputHelper!.WriteLine(
+                $"{round}: {(ResidentBytes(node) - memory) >> 20} MiB, {(free - FreeBytes(node)) >> 10} KiB");
         }
 
         (long grown, long used) = (ResidentBytes(node) - memory, free - FreeBytes(node));

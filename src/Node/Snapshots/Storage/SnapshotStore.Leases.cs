@@ -17,6 +17,7 @@ internal sealed partial class SnapshotStore
 
     private readonly Dictionary<string, SnapshotLease> _leases = new(StringComparer.Ordinal);
     private readonly EndedHolds _ended = new(host.Time);
+    private readonly HeapWatch _heap = new();
 
     private IEnumerable<SnapshotLease> Lasting => _leases.Values.Where(lease => lease.End is null);
 
@@ -84,6 +85,7 @@ internal sealed partial class SnapshotStore
         CommandException? refusal;
         lock (_lock)
         {
+            _heap.CollectIfGrown();
             lease.RenewedAt = host.Time.GetTimestamp();
             if ((refusal = RefusalOf(lease)) is null)
             {
