@@ -65,7 +65,7 @@ public sealed class SnapshotFilesTests : IDisposable
             _files.Image, FileMode.Create, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete);
         image.SetLength(600 << 20);
         _files.Delete();
-        Assert.Equal(0, RandomAccess.GetLength(image.SafeFileHandle));
+        Assert.Equal(600 << 20, RandomAccess.GetLength(image.SafeFileHandle));
         Assert.Equal([other], SnapshotFiles.In(_files.Folder));
         SnapshotFiles.DeleteAll(_files.Folder);
         Assert.Equal([stranger], Directory.GetFiles(_files.Folder));

@@ -222,7 +222,12 @@ internal sealed partial class SnapshotStore
     {
         lock (_lock)
         {
-            return _leases.TryGetValue(id, out SnapshotLease? lease) ? End(lease, why) : Task.CompletedTask;
+            if (!_leases.TryGetValue(id, out SnapshotLease? lease))
+            {
+                return Task.CompletedTask;
+            }
+
+            return End(lease, why);
         }
     }
 
