@@ -68,9 +68,9 @@ groups:
         annotations:
           summary: The host of volume {{ $labels.volume }} does not answer ({{ $labels.code }}).
           description: >-
-            Start its daemon, or run the command on the node that is to have the volume; for NBD, with --nbd
-            in place of --ublk. The replicas that answer have every acknowledged write.
-          command: qublk volume attach {{ $labels.volume }} --ublk --takeover
+            Start its daemon, or run the command on the node that is to have the volume. The replicas that answer
+            have every acknowledged write.
+          command: qublk volume attach {{ $labels.volume }} --takeover
 
       # Longer than the cluster needs to try a failed service on another node.
       - alert: QublkServiceDown

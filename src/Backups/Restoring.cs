@@ -72,6 +72,9 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
         file.Finish(path, overwrites);
     }
 
+    /// <summary>Reads, decrypts and verifies all that a restore would, and writes nothing.</summary>
+    public Task TryAsync(CancellationToken ended) => CopyAsync((_, _) => { }, ended);
+
     /// <summary>
     /// Restores to a scratch file, and compares what that file then holds with what was read.
     /// </summary>

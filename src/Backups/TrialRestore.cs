@@ -3,7 +3,7 @@ using Ublk.Common;
 
 namespace Ublk.Backups;
 
-/// <summary>Restores backups to a scratch file, and has the operator's program look at each.</summary>
+/// <summary>Restores backups on trial, to a scratch file only if a program is to look at it.</summary>
 /// <param name="scratch">The directory of the file.</param>
 /// <param name="check">The program, which gets the file's path; null for none.</param>
 internal sealed class TrialRestore(
@@ -45,10 +45,15 @@ internal sealed class TrialRestore(
                     continue;
                 }
 
-                string folder = Directory.CreateDirectory(scratch).FullName;
-                images.Add(
-                    (manifest, new PartialFile(Path.Join(folder, "qublk-trial-"), manifest.SizeBytes)));
-                results.Add((await RestoreAsync(manifest, images[^1].File, ended), null));
+                PartialFile? file = null;
+                if (check is not null)
+                {
+                    string folder = Directory.CreateDirectory(scratch).FullName;
+                    file = new PartialFile(Path.Join(folder, "qublk-trial-"), manifest.SizeBytes);
+                    images.Add((manifest, file));
+                }
+
+                results.Add((await RestoreAsync(manifest, file, ended), null));
             }
 
             if (check is not null && results.TrueForAll(one => one.State.IsWhole))
@@ -70,11 +75,21 @@ internal sealed class TrialRestore(
         }
     }
 
-    private async Task<BackupState> RestoreAsync(Manifest manifest, PartialFile file, CancellationToken ended)
+    private async Task<BackupState> RestoreAsync(
+        Manifest manifest, PartialFile? file, CancellationToken ended)
     {
         try
         {
-            await new Restoring(repository, manifest, attendance).TryAsync(file, ended);
+            var restoring = new Restoring(repository, manifest, attendance);
+            if (file is null)
+            {
+                await restoring.TryAsync(ended);
+            }
+            else
+            {
+                await restoring.TryAsync(file, ended);
+            }
+
             return BackupState.Of(manifest.Id, manifest, null);
         }
         catch (DamageException damage)

@@ -22,7 +22,7 @@ internal static class AdminTables
         if (cluster.Cluster is null)
         {
             output.Say("this node belongs to no cluster; create one with 'qublk node init --address HOST', " +
-                "or join one with 'qublk node join TOKEN --address HOST'");
+                "or join one with 'qublk node join - --address HOST'");
             return;
         }
 

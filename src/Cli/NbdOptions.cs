@@ -3,6 +3,7 @@ using System.CommandLine.Parsing;
 using System.Text;
 using Ublk.Cli.Local;
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.Frontend.Nbd;
 
 namespace Ublk.Cli;
@@ -62,6 +63,14 @@ internal sealed class NbdOptions
         }
 
         _tls.AddTo(command, Address);
+        command.Validators.Add(result =>
+        {
+            if (result.GetResult(Address) is { Tokens: [var text] } && NbdAddress.IsTcp(text.Value) &&
+                !_tls.IsDecided(result))
+            {
+                result.AddError($"{NbdAddress.RiskOf(text.Value)}; {RequestRules.NbdProtections}");
+            }
+        });
     }
 
     /// <summary>Whether an address was named.</summary>

@@ -1,10 +1,11 @@
 using System.CommandLine;
+using System.CommandLine.Parsing;
 using Ublk.Cli.Local;
 using Ublk.Common;
 
 namespace Ublk.Cli;
 
-/// <summary>The three files with which NBD clients are served over TLS.</summary>
+/// <summary>The three files that give NBD clients TLS, or the choice against it.</summary>
 internal sealed class TlsFileOptions
 {
     private readonly Option<string?> _certificate = new("--tls-cert")
@@ -23,6 +24,17 @@ internal sealed class TlsFileOptions
         Description = "Certificates of the CA that issues client certificates (PEM)", HelpName = "FILE",
     };
 
+    public Option<bool> Insecure { get; } = InsecureOption();
+
+    public static Option<bool> InsecureOption() => new("--insecure")
+    {
+        Description = "Serve NBD over TCP without TLS, to anyone who can connect",
+    };
+
+    /// <summary>Whether the operator has decided for TLS or against it.</summary>
+    public bool IsDecided(CommandResult result) =>
+        result.GetResult(_certificate) is not null || IsInsecure(result);
+
     /// <summary>Adds the options to a command.</summary>
     public void AddTo(Command command, Option address)
     {
@@ -33,6 +45,7 @@ internal sealed class TlsFileOptions
             command.Options.Add(file);
         }
 
+        command.Options.Add(Insecure);
         command.Validators.Add(result =>
         {
             Option[] given = [.. files.Where(file => result.GetResult(file) is not null)];
@@ -45,6 +58,11 @@ internal sealed class TlsFileOptions
             {
                 result.AddError($"{given[0].Name} requires {address.Name}");
             }
+
+            if (IsInsecure(result) && (given.Length > 0 || result.GetResult(address) is null))
+            {
+                result.AddError($"{Insecure.Name} is for {address.Name} without TLS");
+            }
         });
     }
 
@@ -54,4 +72,7 @@ internal sealed class TlsFileOptions
             Path.GetFullPath(certificate), Path.GetFullPath(parse.GetValue(_key)!),
             Path.GetFullPath(parse.GetValue(_authority)!))
         : null;
+
+    private bool IsInsecure(CommandResult result) => result.GetResult(Insecure) is { } given &&
+        AttachOptions.TryGet(given.GetValueOrDefault<bool>, out bool isSet) && isSet;
 }

@@ -79,15 +79,13 @@ internal sealed record NbdAddress(string? SocketPath, string Host, int Port)
             ? this with { Host = own!.Host } : this with { Host = Dns.GetHostName() };
     }
 
-    /// <summary>The warning for an export without TLS; null if only this host can reach it.</summary>
-    public string? WarningWithoutTls()
-    {
-        bool isLocal = SocketPath is not null ||
-            Host.Equals("localhost", StringComparison.OrdinalIgnoreCase) ||
-            (IPAddress.TryParse(Host, out IPAddress? number) && IPAddress.IsLoopback(number));
-        return isLocal ? null : $"NBD at {this} has no TLS, so anyone who can reach that port has access " +
-            "to the data; protect it with --tls-cert, --tls-key and --tls-ca";
-    }
+    /// <summary>Whether a text is a TCP address, which no permissions guard, even on loopback.</summary>
+    public static bool IsTcp(string? text) =>
+        text is not null && TryParse(text, out NbdAddress? address, out _) && address!.SocketPath is null;
+
+    /// <summary>Why a TCP address without TLS is refused.</summary>
+    public static string RiskOf(string text) =>
+        $"NBD at {text} would have no TLS, so anyone who can connect to that port could use the data";
 
     /// <summary>
     /// The URI of an export. Source: the NBD URI specification (uri.md of the nbd project).

@@ -55,14 +55,12 @@ internal sealed class NbdService
     /// <param name="exports">What is served; the first is the default.</param>
     /// <param name="offer">Address and TLS; the name is that of the export.</param>
     /// <param name="number">Buffer group number, from 1; services of a loop may share one.</param>
-    /// <param name="warn">Receives a warning if the export is unprotected; null for standard error.</param>
     /// <param name="tell">Is told when the TLS files change; null for standard error.</param>
     /// <param name="onFault">Is told why a client's connection has failed, on the thread pool.</param>
     /// <exception cref="CommandException">The address cannot be bound, or a TLS file is unusable.</exception>
     public static async Task<NbdService> BindAsync(
         Loop loop, PayloadPool pool, IReadOnlyList<NbdExport> exports, NbdOffer offer, ushort number,
-        TimeProvider time, Action<string>? warn = null, Action<string>? tell = null,
-        Action<string>? onFault = null)
+        TimeProvider time, Action<string>? tell = null, Action<string>? onFault = null)
     {
         static void Note(string text) => Output.Note($"qublk: {text}");
 
@@ -92,11 +90,6 @@ internal sealed class NbdService
             if (offer.Address.SocketPath is { } path)
             {
                 SocketPath.AdmitGroup(path);
-            }
-
-            if (tls is null && offer.Address.At(listener.EndPoint).WarningWithoutTls() is { } warning)
-            {
-                (warn ?? Note)(warning);
             }
 
             return new NbdService(transport, server, offer.Address, listener);

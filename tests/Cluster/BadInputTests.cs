@@ -44,7 +44,7 @@ public sealed class BadInputTests
         (Busy, "detach", ["volume", "delete", "full", "--yes"]),
         (NotFound, "volume nothing", ["volume", "attach", "nothing", "--nbd"]),
         (NotFound, "node nobody", ["volume", "attach", "full", "--node", "nobody", "--nbd"]),
-        (Busy, "different options", ["volume", "attach", "full", "--nbd", "127.0.0.1:0"]),
+        (Busy, "different options", ["volume", "attach", "full", "--nbd", "127.0.0.1:0", "--insecure"]),
         (Busy, "alpha", ["volume", "attach", "full", "--node", "beta", "--nbd"]),
         (Usage, "--yes", ["volume", "attach", "full", "--node", "beta", "--nbd", "--takeover"]),
         (Usage, "nbd", ["volume", "attach", "spare", "--nbd", "relative/path"]),

@@ -118,7 +118,7 @@ public sealed partial class LossTests
             {
                 "/var/lib/qublk" => node.Data,
                 "ADDRESS" => node.Address,
-                "TOKEN" => token,
+                "-" => token,
                 _ => word,
             })];
             if (words is ["systemctl", var verb, "qublk"])

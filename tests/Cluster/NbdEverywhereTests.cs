@@ -27,9 +27,8 @@ public sealed class NbdEverywhereTests
     {
         TestNode node = cluster.Nodes[host];
         string uri = $"nbd://{node.Address}:10809/db";
-        Outcome attached = await node.DoAsync("volume", "attach", "db", "--nbd", address);
+        Outcome attached = await node.DoAsync("volume", "attach", "db", "--nbd", address, "--insecure");
         Assert.Contains(uri, attached.Output, StringComparison.Ordinal);
-        Assert.Contains($"{address} has no TLS", attached.Error, StringComparison.Ordinal);
         (await Qublk.ProgramAsync(new Dictionary<string, string>(StringComparer.Ordinal),
         [
             "nsenter", $"--net=/run/netns/{cluster.Network.SpaceOf(1 - host).Name}",
@@ -37,7 +36,6 @@ public sealed class NbdEverywhereTests
             "-c", $"h.set_request_block_size(False); h.connect_uri('{uri}')",
             "-c", $"data = (bytearray(range(251)) * 270000)[:64 << 20]; {script}; h.shutdown()",
         ])).Done();
-        Assert.Contains($"{address} has no TLS", node.ReadLog(), StringComparison.Ordinal);
         await cluster.DetachAndCompareAsync(node, "db");
     }
 }

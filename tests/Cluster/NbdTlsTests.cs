@@ -24,7 +24,7 @@ public sealed class NbdTlsTests
 
             await alpha.DoAsync([.. attach, .. files.Options]);
             await alpha.DoAsync([.. attach, .. files.Options]);
-            (await alpha.AskAsync(attach)).Refused(Busy);
+            (await alpha.AskAsync([.. attach, "--insecure"])).Refused(Busy);
             await UntilSecureAsync(alpha, files);
 
             await alpha.KillAsync();

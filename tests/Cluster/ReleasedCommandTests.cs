@@ -118,6 +118,16 @@ public sealed partial class ReleasedCommandTests
     [GeneratedRegex("^[a-zA-Z0-9./:-]+$")]
     private static partial Regex Word();
 
+    // What the changelog tells the owner of a script to add.
+    private static string[] WithUpgradeSteps(string[] words) => words switch
+    {
+        _ when s_isWriting => words,
+        ["volume", "attach", _, "--nvme", ..] => [.. words, "--nvme-secret", "none"],
+        ["local", "export", .. var rest] when rest.Contains("127.0.0.1:0") =>
+            ["local", "export", "--insecure", .. rest],
+        _ => words,
+    };
+
     private void Know(TestCluster cluster)
     {
         _known["dir"] = Directory.GetParent(cluster.Alpha.Run)!.FullName;
@@ -134,6 +144,7 @@ public sealed partial class ReleasedCommandTests
         TestNode node = cluster.Nodes.First(one => one.Name == words[0]);
         string[] arguments = [.. words[1..].Select(word => Regex.Replace(
             word, @"\{[\w-]+\}", name => _known[name.Value[1..^1]]))];
+        arguments = WithUpgradeSteps(arguments);
         switch (arguments[0])
         {
             case "terminate":

@@ -45,9 +45,10 @@ internal sealed class Export : IAsyncDisposable
     /// <summary>Serves the image, again after a stop.</summary>
     public async Task ServeAsync(int blockBytes = 512, bool isUnix = true, params string[] options)
     {
+        string[] choice = isUnix || options.Contains("--tls-cert") ? [] : ["--insecure"];
         IReadOnlyList<string> uris = await ServeAsync(
         [
-            Image, "--nbd", isUnix ? File("nbd") : "127.0.0.1:0", "--name", "disk",
+            Image, "--nbd", isUnix ? File("nbd") : "127.0.0.1:0", "--name", "disk", .. choice,
             "--block-size", $"{blockBytes}", "--direct", blockBytes == 512 ? "off" : "auto", .. options,
         ]);
         Uri = uris[0];

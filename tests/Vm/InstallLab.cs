@@ -157,8 +157,11 @@ internal sealed class InstallLab : IDisposable
         string shown = "";
         foreach (string command in step.Commands)
         {
+            // The reader pastes the token.
+            string typed = command.StartsWith("qublk node join -", StringComparison.Ordinal)
+                ? $"echo {InstallStep.Token} | {command}" : command;
             (int code, string output) = await host.TypeAsync(Placeholders.Aggregate(
-                command, (text, word) => text.Replace(word.Key, word.Value, StringComparison.Ordinal)));
+                typed, (text, word) => text.Replace(word.Key, word.Value, StringComparison.Ordinal)));
             shown += output;
             if (code != 0)
             {

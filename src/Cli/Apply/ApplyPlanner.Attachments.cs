@@ -90,7 +90,7 @@ internal sealed partial class ApplyPlanner
         string node = wanted.Node!;
         Refuse(Key.Attachment, _room.ProblemOf(node) ?? (_room.IsReachable(now.Node) ? null
             : $"its node {now.Node} does not answer; if that node is down, run " +
-            OperatorCommand.TakeOver(_wanted.Name, node, Frontends.RequestOf(now))));
+            OperatorCommand.TakeOver(_wanted.Name, node)));
         if (HasOtherFrontends(now, Moved(wanted, node, now.Node)))
         {
             Add(StepKind.Reattach,
@@ -132,6 +132,9 @@ internal sealed partial class ApplyPlanner
             ? HostChoice.NbdOn(request.Nbd, _room.Find(from), node) : request.Nbd,
     };
 
-    private void Add(StepKind kind, string text, AttachRequest attachment) =>
+    private void Add(StepKind kind, string text, AttachRequest attachment)
+    {
+        Refuse(Key.Attachment, kind == StepKind.Move ? null : attachment.RiskFor(_wanted.Name, _found));
         _steps.Add(Step(kind, text) with { Attachment = attachment });
+    }
 }

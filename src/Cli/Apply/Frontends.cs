@@ -20,8 +20,10 @@ internal static class Frontends
     public static bool IsOfJob(this AttachmentView now) => now.Requested?.HasFrontends() == false;
 
     /// <summary>The request that attaches a volume as it is now.</summary>
-    public static AttachRequest RequestOf(AttachmentView now) =>
-        (now.Requested ?? new AttachRequest()) with { Node = now.Node };
+    public static AttachRequest RequestOf(AttachmentView now) => (now.Requested ?? new AttachRequest()) with
+    {
+        Node = now.Node, NvmeSecret = now.Nvme is { SecretFingerprint: null } ? "" : null,
+    };
 
     /// <summary>Whether a volume has the frontends of a request.</summary>
     /// <param name="nodeAddress">HOST:PORT of the node that it is attached to.</param>
@@ -29,6 +31,17 @@ internal static class Frontends
         (now.Device is not null) == wanted.Ublk && now.HasTls() == (wanted.TlsCert is not null) &&
         now.Requested?.IsReadOnly == wanted.IsReadOnly && now.Requested?.VhostUser == wanted.VhostUser &&
         IsNbdAs(volume, now, wanted, nodeAddress) && IsNvmeAs(now.Nvme, wanted);
+
+    /// <summary>Why a new export would be refused for its lack of a secret; null if it may not be.</summary>
+    /// <param name="found">Null for a volume that does not exist yet.</param>
+    public static string? RiskFor(this AttachRequest wanted, string volume, VolumeView? found)
+    {
+        // Only the daemon knows whether a volume without an export remembers a secret.
+        bool hasNone = found is null || (found.Attachment?.Nvme is { } export &&
+            (export.Host != wanted.Nvme || export.SecretFingerprint is null));
+        return hasNone && wanted is { Nvme: not null, NvmeSecret: null }
+            ? $"{RequestRules.RiskOfNvme(volume)}; set {VolumeKeys.NvmeSecret} to a file, or to none" : null;
+    }
 
     private static bool IsNvmeAs(NvmeView? now, AttachRequest wanted) => now?.Host == wanted.Nvme &&
         (wanted.NvmeSecret is not { } secret ||

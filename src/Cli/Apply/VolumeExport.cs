@@ -94,38 +94,51 @@ internal static class VolumeExport
 
         if (volume is { Attachment: { } now, Service: null } && !now.IsOfJob())
         {
-            AttachRequest request = Frontends.RequestOf(now);
-            var attachment = new JsonObject { [Key.Node] = request.Node };
-            if (request.VhostUser is { } socket)
-            {
-                attachment[Key.VhostUser] = socket == "" ? JsonValue.Create(true) : JsonValue.Create(socket);
-            }
-            else if (request.Nvme is { } host)
-            {
-                attachment[Key.Nvme] = host;
-            }
-            else if (request.HasFrontends())
-            {
-                attachment[Key.Ublk] = request.Ublk;
-                attachment[Key.Nbd] = request.Nbd is { Length: > 0 } address
-                    ? JsonValue.Create(address) : JsonValue.Create(request.Nbd is not null);
-            }
-
-            if (request.IsReadOnly == true)
-            {
-                attachment[Key.ReadOnly] = true;
-            }
-
-            if (request.TlsCert is not null)
-            {
-                (attachment[Key.TlsCert], attachment[Key.TlsKey], attachment[Key.TlsCa]) =
-                    (request.TlsCert, request.TlsKey, request.TlsCa);
-            }
-
-            json[Key.Attachment] = attachment;
+            json[Key.Attachment] = AttachmentOf(Frontends.RequestOf(now));
         }
 
         return json;
+    }
+
+    private static JsonObject AttachmentOf(AttachRequest request)
+    {
+        var attachment = new JsonObject { [Key.Node] = request.Node };
+        if (request.VhostUser is { } socket)
+        {
+            attachment[Key.VhostUser] = socket == "" ? JsonValue.Create(true) : JsonValue.Create(socket);
+        }
+        else if (request.Nvme is { } host)
+        {
+            attachment[Key.Nvme] = host;
+            if (request.NvmeSecret == "")
+            {
+                attachment[Key.NvmeSecret] = "none";
+            }
+        }
+        else if (request.HasFrontends())
+        {
+            attachment[Key.Ublk] = request.Ublk;
+            attachment[Key.Nbd] = request.Nbd is { Length: > 0 } address
+                ? JsonValue.Create(address) : JsonValue.Create(request.Nbd is not null);
+        }
+
+        if (request.IsReadOnly == true)
+        {
+            attachment[Key.ReadOnly] = true;
+        }
+
+        if (request.IsInsecure == true || request.LeavesNbdOpen())
+        {
+            attachment[Key.Insecure] = true;
+        }
+
+        if (request.TlsCert is not null)
+        {
+            (attachment[Key.TlsCert], attachment[Key.TlsKey], attachment[Key.TlsCa]) =
+                (request.TlsCert, request.TlsKey, request.TlsCa);
+        }
+
+        return attachment;
     }
 
     private static void WriteYaml(StringBuilder text, JsonObject mapping, string lead)

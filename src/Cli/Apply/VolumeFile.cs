@@ -31,7 +31,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
     private static readonly string[] s_attachmentKeys =
     [
         Key.Node, Key.Ublk, Key.Nbd, Key.VhostUser, Key.Nvme, Key.NvmeSecret, Key.ReadOnly,
-        Key.TlsCert, Key.TlsKey, Key.TlsCa,
+        Key.TlsCert, Key.TlsKey, Key.TlsCa, Key.Insecure,
     ];
 
     public IReadOnlyList<FileProblem> Warnings { get; private init; } = [];
@@ -200,6 +200,21 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
         }
     }
 
+    private static void CheckProtection(FileFields fields, AttachRequest request)
+    {
+        if (request.LeavesNbdOpen())
+        {
+            fields.Refuse(Key.Nbd,
+                $"{NbdAddress.RiskOf(request.Nbd!)}; add {Key.TlsCert}, {Key.TlsKey} and {Key.TlsCa}, or " +
+                $"accept that with '{Key.Insecure}: true'");
+        }
+
+        if (request.IsInsecure == true && (request.Nbd is null || request.TlsCert is not null))
+        {
+            fields.Refuse(Key.Insecure, $"it is for {Key.Nbd} without TLS; remove it");
+        }
+    }
+
     private static AttachRequest AttachmentOf(FileFields fields)
     {
         string? nbd = fields.Text(Key.Nbd), socket = fields.Text(Key.VhostUser);
@@ -216,6 +231,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
             TlsCert = fields.Text(Key.TlsCert),
             TlsKey = fields.Text(Key.TlsKey),
             TlsCa = fields.Text(Key.TlsCa),
+            IsInsecure = fields.Truth(Key.Insecure) == true ? true : null,
         };
         string?[] files = [request.TlsCert, request.TlsKey, request.TlsCa];
         if (files.Any(file => file is not null) && (request.Nbd is null || !files.All(ClusterRules.IsPath)))
@@ -238,6 +254,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
             }
         }
 
+        CheckProtection(fields, request);
         fields.Refuse(Key.VhostUser, RequestRules.ProblemOfVhostUser(request));
         fields.Refuse(Key.Nvme, RequestRules.ProblemOfNvme(request));
         if (!request.HasFrontends() && fields[Key.ReadOnly] is not null)

@@ -40,6 +40,7 @@ internal static class VolumeKeys
     public const string TlsCert = "tls-cert";
     public const string TlsKey = "tls-key";
     public const string TlsCa = "tls-ca";
+    public const string Insecure = "insecure";
 
     /// <summary>
     /// The value of <see cref="State"/> that deletes, and of <see cref="Attachment"/> that detaches.

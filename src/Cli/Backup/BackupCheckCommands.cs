@@ -4,6 +4,7 @@ using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Node.Disks;
 using static Ublk.Cli.Backup.RepositoryOptions;
 
 namespace Ublk.Cli.Backup;
@@ -27,8 +28,7 @@ internal sealed class BackupCheckCommands
 
     private readonly Option<bool> _restore = new("--restore")
     {
-        Description =
-            "Test a restore to a scratch file, and compare its bytes; a group is restored as a whole",
+        Description = "Test a restore, and verify its bytes; a group is restored as a whole",
     };
 
     private readonly Option<string?> _check = new("--check")
@@ -40,7 +40,8 @@ internal sealed class BackupCheckCommands
 
     private readonly Option<string?> _scratch = new("--scratch")
     {
-        Description = "With --restore: the directory for the image (default: $TMPDIR, else /var/tmp)",
+        Description = "With --check: the directory for the plain image (default: $TMPDIR, else /var/tmp; " +
+            "for an encrypted repository, only if that is on an encrypted disk)",
         HelpName = "DIR",
     };
 
@@ -244,6 +245,11 @@ internal sealed class BackupCheckCommands
         bool isQuick = session.Value(_quick), isTrial = session.Value(_restore);
         using BackupRepository repository = await session.OpenAsync(store);
         string? check = session.Value(_check) is { } program ? TrialRestore.FindProgram(program) : null;
+        RefuseIf(
+            check is not null && repository.Config.IsEncrypted && session.Value(_scratch) is null &&
+            !EncryptedDevice.Holds(UsualScratch),
+            $"the repository is encrypted, but --check would put the plain image into {UsualScratch}, " +
+            "which is not", "name a directory for it with --scratch");
         if (!isQuick || session.Value(KeyFile) is not null)
         {
             await repository.UnlockReadingAsync(session.Value(KeyFile), session.Ended);

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Ublk.Backups;
 using Ublk.Backups.Age;
+using Ublk.Backups.S3;
 using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.Uring;
@@ -32,6 +33,11 @@ internal sealed class BackupInitCommand
         HelpName = "FILE",
     };
 
+    private readonly Option<bool> _noEncryption = new("--no-encryption")
+    {
+        Description = "Do not encrypt; a repository in S3 needs either this or a key",
+    };
+
     private readonly Option<int> _format = new("--format")
     {
         Description = "The repository's format; releases before 0.5 know only 1", HelpName = "1|2",
@@ -46,7 +52,7 @@ internal sealed class BackupInitCommand
                 "backup init /mnt/backup --key-file restore.key --naming-key-file naming.key",
             ])
         {
-            _keyFile, _recipients, _namingKeyFile, _format, Idempotency.IfNotExists,
+            _keyFile, _recipients, _namingKeyFile, _noEncryption, _format, Idempotency.IfNotExists,
         },
         "no repository was made", RunAsync);
 
@@ -91,15 +97,7 @@ internal sealed class BackupInitCommand
     {
         string? keyFile = session.Value(_keyFile), namingFile = session.Value(_namingKeyFile);
         List<AgeRecipient> recipients = [.. (session.Value(_recipients) ?? []).SelectMany(RecipientsOf)];
-        RefuseIf(namingFile is null && (keyFile is not null || recipients.Count > 0),
-            "an encrypted repository also has a naming key",
-            "add --naming-key-file FILE");
-        RefuseIf(namingFile is not null && keyFile is null && recipients.Count == 0,
-            "a naming key is for an encrypted repository",
-            "add --key-file FILE or --recipient KEY");
-        RefuseIf(keyFile is not null && Path.GetFullPath(keyFile) == Path.GetFullPath(namingFile!),
-            "the restore key and the naming key need a file each");
-        RefuseIf(session.Value(_format) is < 1 or > CheckedText.NewestFormat, "--format is 1 or 2");
+        CheckOptions(session, hasKey: keyFile is not null || recipients.Count > 0);
         using IObjectStore store = session.OpenStore();
         RefuseIf(File.Exists(store.Address),
             $"{store.Address} is a file",
@@ -141,6 +139,10 @@ internal sealed class BackupInitCommand
                     "use it as it is, or name another place");
         }
 
+        RefuseIf(store is S3Store && naming is null && !session.Value(_noEncryption),
+            $"without a key, whoever can read {store.Address} would have the data of your volumes",
+            "add --key-file FILE and --naming-key-file FILE, or accept that with --no-encryption");
+
         // The keys come first: a repository without them would take backups that nobody can restore.
         fresh?.WriteFile(keyFile!, session.Context.Time.GetUtcNow());
         if (!hasNaming)
@@ -156,6 +158,22 @@ internal sealed class BackupInitCommand
             (namingFile is null ? "" : $" --naming-key-file {ShellWord.Quote(namingFile)}");
         return Answer(session, true, store, config, keyFile is null ? [next]
             : [$"keep a copy of {keyFile} away from the cluster: without it nothing can be restored", next]);
+    }
+
+    private void CheckOptions(RepositorySession session, bool hasKey)
+    {
+        string? keyFile = session.Value(_keyFile), namingFile = session.Value(_namingKeyFile);
+        RefuseIf(session.Value(_noEncryption) && (hasKey || namingFile is not null),
+            "--no-encryption and keys exclude each other");
+        RefuseIf(namingFile is null && hasKey,
+            "an encrypted repository also has a naming key",
+            "add --naming-key-file FILE");
+        RefuseIf(namingFile is not null && !hasKey,
+            "a naming key is for an encrypted repository",
+            "add --key-file FILE or --recipient KEY");
+        RefuseIf(keyFile is not null && Path.GetFullPath(keyFile) == Path.GetFullPath(namingFile!),
+            "the restore key and the naming key need a file each");
+        RefuseIf(session.Value(_format) is < 1 or > CheckedText.NewestFormat, "--format is 1 or 2");
     }
 
     private static NamingKey NamingKeyOf(string file, bool exists) =>

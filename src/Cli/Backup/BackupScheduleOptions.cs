@@ -36,7 +36,7 @@ internal sealed class BackupScheduleOptions
 
     private readonly Option<bool> _trial = new("--trial-restore")
     {
-        Description = "Restore the newest backup to a scratch file, after the first backup of each month",
+        Description = "Restore the newest backup on trial, after the first backup of each month",
     };
 
     private readonly Option<string?> _check = new("--check")
@@ -46,7 +46,7 @@ internal sealed class BackupScheduleOptions
 
     private readonly Option<string?> _scratch = new("--scratch")
     {
-        Description = "Directory for a trial restore's image (default: one in the node's data directory)",
+        Description = "Directory for the image that --check gets (default: beside the volume's replica)",
         HelpName = "DIR",
     };
 

@@ -1,5 +1,6 @@
 using Ublk.Backups;
 using Ublk.Backups.Age;
+using Ublk.Backups.S3;
 using Ublk.Cli.Import;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
@@ -14,9 +15,10 @@ internal sealed class SecretRepository(string folder, TimeProvider time) : IClai
 {
     private const string Repository = "repository", Credentials = "credentials";
     private const string NamingKeyFile = "naming.key", RestoreKeyFile = "restore.key";
+    private const string NoEncryption = "no-encryption";
 
     private static readonly string[] s_keys =
-        [Repository, Credentials, "ca.pem", NamingKeyFile, RestoreKeyFile];
+        [Repository, Credentials, "ca.pem", NamingKeyFile, RestoreKeyFile, NoEncryption];
 
     public BackupScheduleSettings Complete(BackupScheduleSettings schedule)
     {
@@ -71,6 +73,9 @@ internal sealed class SecretRepository(string folder, TimeProvider time) : IClai
     private Task<RepositoryConfig> CreateAsync(IObjectStore store) =>
         (PathOf(RestoreKeyFile), PathOf(NamingKeyFile)) switch
         {
+            (null, null) when store is S3Store && !DeclinesEncryption() => throw Wrong(
+                $"has no keys, so whoever can read {store.Address} would have the data of your volumes",
+                $"add {RestoreKeyFile} and {NamingKeyFile}, or accept that with {NoEncryption}=true"),
             (null, null) => BackupRepository.CreateAsync(store, [], null),
             ({ } restore, { } naming) => BackupRepository.CreateAsync(
                 store, [.. AgeIdentity.ReadFile(restore).Select(key => key.Recipient).Distinct()],
@@ -79,6 +84,9 @@ internal sealed class SecretRepository(string folder, TimeProvider time) : IClai
                 $"has only one of {RestoreKeyFile} and {NamingKeyFile}",
                 "a new encrypted repository needs both"),
         };
+
+    private bool DeclinesEncryption() =>
+        PathOf(NoEncryption) is { } file && Spelling.TruthOf(File.ReadAllText(file).Trim()) == true;
 
     private string? KeyFor(BackupRepository repository, string name) =>
         (repository.Config.IsEncrypted, PathOf(name)) switch

@@ -14,7 +14,7 @@ internal static class ExportCommand
 
     private static readonly HelpGroup[] s_exportGroups =
     [
-        new("TLS", ["--tls-cert", "--tls-key", "--tls-ca"]),
+        new("TLS", ["--tls-cert", "--tls-key", "--tls-ca", "--insecure"]),
         new("Mirror", ["--mirror", "--quorum", "--scrub-every", "--accept-rollback"]),
         new("Performance", ["--direct", "--memory", "--cpu"]),
     ];

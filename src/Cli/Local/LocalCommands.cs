@@ -11,7 +11,7 @@ internal static class LocalCommands
 {
     private static readonly HelpGroup[] s_attachGroups =
     [
-        new("NBD", ["--nbd", "--nbd-name", "--tls-cert", "--tls-key", "--tls-ca"]),
+        new("NBD", ["--nbd", "--nbd-name", "--tls-cert", "--tls-key", "--tls-ca", "--insecure"]),
         new("Performance",
         [
             "--direct", "--depth", "--queues", "--loops", "--fetch-loops", "--write-copy", "--auto-buffers",
@@ -21,7 +21,7 @@ internal static class LocalCommands
 
     private static readonly HelpGroup[] s_mirrorGroups =
     [
-        new("NBD", ["--nbd", "--nbd-name", "--tls-cert", "--tls-key", "--tls-ca"]),
+        new("NBD", ["--nbd", "--nbd-name", "--tls-cert", "--tls-key", "--tls-ca", "--insecure"]),
         new("Performance",
         [
             "--direct", "--depth", "--fetch-loops", "--auto-buffers", "--data-path", "--memory", "--cpu",

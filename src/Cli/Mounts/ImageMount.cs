@@ -15,13 +15,14 @@ namespace Ublk.Cli.Mounts;
 internal sealed class ImageMount(TimeProvider time) : IAsyncDisposable
 {
     private const int SectorBytes = 512;
+    private const UnixFileMode Private =
+        UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
 
     private static readonly TimeSpan s_startLimit = TimeSpan.FromSeconds(30);
 
     private readonly DiskPrograms _programs = new(time);
-    private readonly string _folder = Directory.CreateDirectory(
-        $"/run/qublk-mount-{HexIds.NextText()[..12]}",
-        UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute).FullName;
+    private readonly string _folder =
+        Directory.CreateDirectory($"/run/qublk-mount-{HexIds.NextText()[..12]}", Private).FullName;
 
     private Process? _nbdfuse;
     private Mount? _mount;
@@ -30,6 +31,8 @@ internal sealed class ImageMount(TimeProvider time) : IAsyncDisposable
     public string Socket => $"{_folder}/socket";
 
     private string FuseFolder => $"{_folder}/fuse";
+
+    private string Staging => $"{_folder}/top";
 
     private string Image => $"{FuseFolder}/nbd";
 
@@ -57,8 +60,16 @@ internal sealed class ImageMount(TimeProvider time) : IAsyncDisposable
             _ = Directory.CreateDirectory(directory);
 
             // XFS refuses a second filesystem with the UUID of a mounted one.
-            string options = type == "xfs" ? "ro,nosuid,nodev,nouuid" : "ro,nosuid,nodev";
-            _ = await _programs.RunAsync("mount", "-t", type, "-o", options, loop, directory);
+            string options = type == "xfs" ? "nosuid,nodev,nouuid" : "nosuid,nodev";
+            if (await IsBehindPrivateFolderAsync(directory))
+            {
+                _ = await _programs.RunAsync("mount", "-t", type, "-o", $"ro,{options}", loop, directory);
+            }
+            else
+            {
+                await MountClosedAsync(type, options, loop, directory);
+            }
+
             _mount = Mount.At(directory);
         }
         finally
@@ -86,6 +97,33 @@ internal sealed class ImageMount(TimeProvider time) : IAsyncDisposable
         await HideAsync();
         _nbdfuse?.Kill();
         _nbdfuse?.Dispose();
+    }
+
+    private async Task<bool> IsBehindPrivateFolderAsync(string path) =>
+        Path.GetDirectoryName(path) is { } parent && new DirectoryInfo(parent).LinkTarget is null &&
+        (await IsPrivateAsync(parent) || await IsBehindPrivateFolderAsync(parent));
+
+    private async Task<bool> IsPrivateAsync(string folder) =>
+        (File.GetUnixFileMode(folder) & (UnixFileMode.GroupExecute | UnixFileMode.OtherExecute)) == 0 &&
+        await _programs.RunAsync("stat", "--format=%u", folder) == "0";
+
+    // The image's user numbers mean other people on this host. So its top directory is closed before
+    // anybody else can reach it. That write goes no further than the overlay.
+    private async Task MountClosedAsync(string type, string options, string loop, string directory)
+    {
+        _ = Directory.CreateDirectory(Staging);
+        _ = await _programs.RunAsync("mount", "-t", type, "-o", options, loop, Staging);
+        _ = await _programs.TryAsync("chown", "0:0", Staging);
+        _ = await _programs.TryAsync("chmod", "0700", Staging);
+        if (!await IsPrivateAsync(Staging))
+        {
+            throw new CommandException(ExitCode.Unsupported,
+                $"its filesystem ({type}) cannot be closed to other users",
+                "name a directory inside one that only root may enter, such as its home");
+        }
+
+        _ = await _programs.RunAsync("mount", "-o", "remount,ro,nosuid,nodev", Staging);
+        _ = await _programs.RunAsync("mount", "--bind", Staging, directory);
     }
 
     private async Task ConnectAsync()
@@ -157,9 +195,9 @@ internal sealed class ImageMount(TimeProvider time) : IAsyncDisposable
 
     private async Task HideAsync()
     {
-        if (Mount.At(FuseFolder) is not null)
+        foreach (string own in Array.FindAll([Staging, FuseFolder], one => Mount.At(one) is not null))
         {
-            _ = await _programs.RunAsync("umount", "--lazy", FuseFolder);
+            _ = await _programs.RunAsync("umount", "--lazy", own);
         }
 
         if (Directory.Exists(_folder))

@@ -23,8 +23,8 @@ internal sealed record MountReport(string Source, string Directory, string Files
 internal static class MountCommands
 {
     private const string Details =
-        "The mount is read-only, and reads only what is used. A process serves it " +
-        "in the background until 'umount DIR'. This needs root, and the program nbdfuse.";
+        "The mount is read-only, open only to root, and reads only what is used. A process serves " +
+        "it in the background until 'umount DIR'. This needs root, and the program nbdfuse.";
 
     // The process in the background has this variable, and prints its value when the filesystem is mounted.
     private const string ServerVariable = "QUBLK_MOUNT_READY";

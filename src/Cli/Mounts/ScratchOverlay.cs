@@ -1,4 +1,6 @@
 using System.Buffers;
+using System.Buffers.Binary;
+using System.Security.Cryptography;
 using Ublk.Common;
 using Ublk.Replication.Snapshots;
 
@@ -14,6 +16,9 @@ internal sealed class ScratchOverlay : IDisposable
 
     private readonly IFrozenImage _image;
     private readonly FileStream _file;
+
+    // A journal holds parts of files, which may be encrypted everywhere else. The key is never stored.
+    private readonly Aes _cipher = Aes.Create();
 
     // Where each written sector of the image is in the file.
     private readonly Dictionary<long, long> _places = [];
@@ -36,12 +41,14 @@ internal sealed class ScratchOverlay : IDisposable
     /// <param name="bytes">Whole sectors.</param>
     public void Write(long offsetBytes, ReadOnlySpan<byte> bytes)
     {
+        Span<byte> hidden = stackalloc byte[SectorBytes];
         lock (_places)
         {
             for (int at = 0; at < bytes.Length; at += SectorBytes)
             {
                 long place = _places.GetValueOrDefault(offsetBytes + at, (long)_places.Count * SectorBytes);
-                RandomAccess.Write(_file.SafeFileHandle, bytes.Slice(at, SectorBytes), place);
+                _ = _cipher.EncryptCbc(bytes.Slice(at, SectorBytes), IvOf(place), hidden, PaddingMode.None);
+                RandomAccess.Write(_file.SafeFileHandle, hidden, place);
                 _places[offsetBytes + at] = place;
             }
         }
@@ -58,20 +65,37 @@ internal sealed class ScratchOverlay : IDisposable
         CopyWritten(offsetBytes, buffer.Span);
     }
 
-    public void Dispose() => _file.Dispose();
+    public void Dispose()
+    {
+        _file.Dispose();
+        _cipher.Dispose();
+    }
+
+    private static byte[] IvOf(long place)
+    {
+        byte[] iv = new byte[16];
+        BinaryPrimitives.WriteInt64LittleEndian(iv, place);
+        return iv;
+    }
 
     private void CopyWritten(long offsetBytes, Span<byte> buffer)
     {
+        Span<byte> hidden = stackalloc byte[SectorBytes];
         lock (_places)
         {
             for (int at = 0; at < buffer.Length; at += SectorBytes)
             {
-                Span<byte> sector = buffer.Slice(at, SectorBytes);
-                if (_places.TryGetValue(offsetBytes + at, out long place) &&
-                    RandomAccess.Read(_file.SafeFileHandle, sector, place) < sector.Length)
+                if (!_places.TryGetValue(offsetBytes + at, out long place))
+                {
+                    continue;
+                }
+
+                if (RandomAccess.Read(_file.SafeFileHandle, hidden, place) < SectorBytes)
                 {
                     throw new IOException("the scratch file has lost a sector");
                 }
+
+                _ = _cipher.DecryptCbc(hidden, IvOf(place), buffer.Slice(at, SectorBytes), PaddingMode.None);
             }
         }
     }

@@ -258,6 +258,11 @@ internal sealed class JoinCommands
             return token;
         }
 
+        if (session.Context.HasOperator)
+        {
+            session.Output.Remark("Paste the token, and press Enter:");
+        }
+
         return session.Context.Input.ReadLine()?.Trim() is { Length: > 0 } line ? line
             : throw new CommandException(ExitCode.Usage, "there is no token on standard input");
     }

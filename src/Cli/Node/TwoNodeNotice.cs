@@ -33,7 +33,7 @@ internal static class TwoNodeNotice
                   Only {voter.Name} keeps the metadata: while it is down, nothing can be attached or changed.
                     After the loss of its disk, the other node needs 'qublk metadata recover --from-copy'.
                   To go on with one node, add a small third machine:
-                    qublk node join TOKEN --address HOST --witness
+                    qublk node join - --address HOST --witness
                 """;
     }
 

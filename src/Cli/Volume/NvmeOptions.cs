@@ -20,7 +20,7 @@ internal sealed class NvmeOptions
     public Option<string?> Secret { get; } = new("--nvme-secret")
     {
         Description = "The secret that the host must prove, from 'nvme gen-dhchap-key' (default: the one " +
-            "that it last had for this volume)",
+            "that it last had for this volume); none admits anybody who knows the host's NQN",
         HelpName = "FILE|none",
     };
 
@@ -62,12 +62,6 @@ internal sealed class NvmeOptions
 
     public static void Warn(VolumeView volume, Output output)
     {
-        if (volume.Attachment?.Nvme is { SecretFingerprint: null })
-        {
-            output.Remark($"qublk: volume {volume.Name} has no NVMe secret, so anybody who reaches a node " +
-                "and knows the host's NQN can use it; to prevent that, attach it with --nvme-secret");
-        }
-
         if (volume is { Attachment.Nvme: not null, Failover: FailoverPolicy.Manual })
         {
             output.Remark("qublk: if its node dies, the host waits for an operator; to change that: " +

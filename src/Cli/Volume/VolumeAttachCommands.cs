@@ -11,13 +11,31 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
 {
     private static readonly HelpGroup[] s_attachGroups =
     [
-        new("Frontend", ["--ublk", "--nbd", "--vhost-user", "--tls-cert", "--tls-key", "--tls-ca"]),
+        new("Frontend",
+            ["--ublk", "--nbd", "--vhost-user", "--tls-cert", "--tls-key", "--tls-ca", "--insecure"]),
         new("Outside host", ["--nvme", "--nvme-secret"]),
-        new("Takeover", ["--takeover", "--holder", "--yes"]),
+        new("Takeover", ["--takeover", "--holder", "--writable", "--yes"]),
     ];
 
     // How long a volume may be detached in the middle of a move.
     private static readonly TimeSpan s_moveGap = TimeSpan.FromSeconds(3);
+
+    private readonly Option<bool> _takeOver = new("--takeover")
+    {
+        Description = "Take the volume over from a failed node, with its frontends, TLS and read-only " +
+            "unless you give others; if that node is still running, it is cut off, and users of the " +
+            "volume there get errors",
+    };
+
+    private readonly Option<bool> _readOnly = new("--read-only")
+    {
+        Description = "The device and the export refuse writes",
+    };
+
+    private readonly Option<bool> _writable = new("--writable")
+    {
+        Description = "With --takeover: allow writes, although the volume was attached read-only",
+    };
 
     public Command Attach()
     {
@@ -42,14 +60,7 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
             HelpName = "SOCKET",
             Arity = ArgumentArity.ZeroOrOne,
         };
-        var takeOver = new Option<bool>("--takeover")
-        {
-            Description = "Take the volume over from a failed node; if that node is still running, it is " +
-                "cut off, and users of the volume there get errors",
-        };
         Option<string?> holder = Holder("With --takeover: refuse if a node other than NODE has the volume");
-        var readOnly =
-            new Option<bool>("--read-only") { Description = "The device and the export refuse writes" };
         var nvme = new NvmeOptions();
         var command = new Verb("attach", "Make a volume usable on a node",
             "The command waits until the node serves the volume.",
@@ -61,7 +72,8 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
             ],
             groups: s_attachGroups)
         {
-            name, node, ublk, nbd, guest, nvme.Host, nvme.Secret, readOnly, takeOver, holder, AdminVerb.Yes,
+            name, node, ublk, nbd, guest, nvme.Host, nvme.Secret, _readOnly, _takeOver, holder, _writable,
+            AdminVerb.Yes,
         };
         var tls = new TlsFileOptions();
         tls.AddTo(command, nbd);
@@ -74,7 +86,8 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
             AttachRequest request = RequestRules.Checked(new AttachRequest
             {
                 Node = session.Value(node),
-                Ublk = session.Value(ublk) || (Address(nbd) ?? Address(guest) ?? Address(nvme.Host)) is null,
+                Ublk = session.Value(ublk) || (!session.Value(_takeOver) &&
+                    (Address(nbd) ?? Address(guest) ?? Address(nvme.Host)) is null),
                 Nbd = Address(nbd),
                 VhostUser = Address(guest),
                 Nvme = Address(nvme.Host)?.Trim(),
@@ -82,9 +95,10 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
                 TlsCert = files?.Certificate,
                 TlsKey = files?.Key,
                 TlsCa = files?.Authority,
-                TakesOver = session.Value(takeOver),
+                IsInsecure = session.Value(tls.Insecure) ? true : null,
+                TakesOver = session.Value(_takeOver),
                 Holder = session.Value(holder),
-                IsReadOnly = session.Value(readOnly) ? true : null,
+                IsReadOnly = ReadOnlyOf(session),
             });
             return await AttachAsync(session, volume, request);
         });
@@ -157,16 +171,18 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
         VolumeView? before = await session.BeforeAsync(volume);
         VolumeView view =
             await session.Cluster.CallAsync(VolumeApi.AttachVolume.For(volume), request, session.Ended);
-        if (request.TlsCert is null &&
-            NbdAddress.TryParse(request.Nbd ?? "", out NbdAddress? address, out _) &&
-            address!.WarningWithoutTls() is { } warning)
-        {
-            session.Output.Remark($"qublk: {warning}");
-        }
-
         NvmeOptions.Warn(view, session.Output);
         return await AttachedAsync(session, before, view);
     }
+
+    private bool? ReadOnlyOf(AdminSession session) =>
+        (session.Value(_readOnly), session.Value(_writable)) switch
+        {
+            (true, true) => throw new CommandException(
+                ExitCode.Usage, "--read-only and --writable exclude each other"),
+            (false, false) => null,
+            (var isReadOnly, _) => isReadOnly,
+        };
 
     private Option<string?> Holder(string description)
     {

@@ -21,25 +21,22 @@ internal sealed class VolumeSharingCommands(CompletionNames names)
             Description = "Address of the NBD export on that node (default: the same as on the first node)",
             HelpName = "SOCKET|HOST:PORT",
         };
+        Option<bool> insecure = TlsFileOptions.InsecureOption();
         return new Verb("share", "Attach a volume to a second node for a live migration",
             "The volume must be attached already. The two nodes take turns as its writer. Use this only to " +
             "migrate a guest: two independent users would corrupt a filesystem.",
             examples: ["volume share vm1 beta"])
         {
-            name, node, nbd,
+            name, node, nbd, insecure,
         }.Changes(async session =>
         {
-            var request = new ShareRequest(session.Value(node), session.Value(nbd));
+            var request = new ShareRequest(session.Value(node), session.Value(nbd))
+            {
+                IsInsecure = session.Value(insecure) ? true : null,
+            };
             VolumeView? before = await session.BeforeAsync(session.Value(name));
             VolumeView view = await session.Cluster.CallAsync(
                 VolumeApi.ShareVolume.For(session.Value(name)), request, session.Ended);
-            if (view.Sharing?.Destination.Nbd?.StartsWith("nbds", StringComparison.Ordinal) != true &&
-                NbdAddress.TryParse(request.Nbd ?? "", out NbdAddress? address, out _) &&
-                address!.WarningWithoutTls() is { } warning)
-            {
-                session.Output.Remark($"qublk: {warning}");
-            }
-
             return await AnswerAsync(session, before, view);
         });
     }

@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Contracts;
@@ -132,7 +133,8 @@ internal sealed record AttachRequest
     public string? Nvme { get; init; }
 
     /// <summary>
-    /// The DH-HMAC-CHAP secret that the host must prove; empty for none; null keeps the one that it had last.
+    /// The DH-HMAC-CHAP secret that the host must prove; empty for none; null keeps the one that it had last,
+    /// and is refused if there is none.
     /// </summary>
     public string? NvmeSecret { get; init; }
 
@@ -145,7 +147,13 @@ internal sealed record AttachRequest
     /// <summary>The file with the CA certificates that clients are verified against.</summary>
     public string? TlsCa { get; init; }
 
-    /// <summary>Whether to take the volume over if it is still attached to a failed node.</summary>
+    /// <summary>Whether to serve NBD without TLS. A TCP address needs either this or the TLS files.</summary>
+    public bool? IsInsecure { get; init; }
+
+    /// <summary>
+    /// Whether to take the volume over if it is still attached to a failed node. It keeps that attachment's
+    /// frontends, TLS files and read-only, unless the request says otherwise.
+    /// </summary>
     public bool TakesOver { get; init; }
 
     /// <summary>The node to take it from; the takeover is refused if a third node has the volume.</summary>
@@ -160,7 +168,7 @@ internal sealed record AttachRequest
         Ublk = attachment.IsDevice, Nbd = attachment.NbdAddress, VhostUser = attachment.VhostUser,
         Nvme = attachment.Nvme, IsReadOnly = attachment.IsReadOnly ? true : null,
         TlsCert = attachment.SecureNbd?.Certificate, TlsKey = attachment.SecureNbd?.Key,
-        TlsCa = attachment.SecureNbd?.Authority,
+        TlsCa = attachment.SecureNbd?.Authority, IsInsecure = NbdAddress.IsTcp(attachment.Nbd) ? true : null,
     };
 }
 

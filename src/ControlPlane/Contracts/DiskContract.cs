@@ -56,6 +56,9 @@ internal sealed record DiskView
     /// <summary>Absent unless it lies in a file, and something is wrong with that.</summary>
     public DiskFileFault? FileFault { get; init; }
 
+    /// <summary>Whether dm-crypt encrypts it; absent if that is unknown.</summary>
+    public bool? IsEncrypted { get; init; }
+
     /// <summary>Its free bytes; 0 if they are unknown.</summary>
     public long FreeBytes { get; init; }
 

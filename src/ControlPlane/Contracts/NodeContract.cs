@@ -169,7 +169,7 @@ internal sealed record NodeView
     public IEnumerable<NodeCapacity> Rooms() => !IsReachable ? [] : AllDisks()
         .Select(disk => new NodeCapacity(Id, disk.FreeBytes, disk.PromisedBytes, disk.Problem)
         {
-            Disk = disk.Name, Class = disk.Class,
+            Disk = disk.Name, Class = disk.Class, IsEncrypted = disk.IsEncrypted,
             Refusal = RefusalOf(disk),
         }.Keeping(disk.KeptFreeBytes ?? 0))
         .DefaultIfEmpty(new NodeCapacity(Id, 0) { Refusal = "has no disk" });

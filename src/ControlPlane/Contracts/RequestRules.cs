@@ -13,6 +13,9 @@ namespace Ublk.ControlPlane.Contracts;
 /// </summary>
 internal static class RequestRules
 {
+    public const string NbdProtections =
+        "use a unix socket, or add --tls-cert, --tls-key and --tls-ca, or accept that with --insecure";
+
     private const int TokenIdLength = 16;
 
     /// <summary>Maximum lifetime of a token.</summary>
@@ -204,7 +207,7 @@ internal static class RequestRules
         }
 
         _ = Checked(new DetachRequest { Holder = request.Holder });
-        if (!request.HasFrontends())
+        if (!request.HasFrontends() && !request.TakesOver)
         {
             throw Wrong(
                 "choose a frontend: a ublk device (ublk), an NBD export (nbd), both, vhostUser or nvme");
@@ -227,6 +230,17 @@ internal static class RequestRules
                 "tlsCert, tlsKey and tlsCa go together and require nbd", "each must be an absolute path");
         }
 
+        if (request.IsInsecure == true && (request.Nbd is null || request.TlsCert is not null))
+        {
+            throw Wrong("isInsecure is for nbd without TLS", "leave it out");
+        }
+
+        // A takeover is checked again when it has inherited what it leaves open.
+        if (!request.TakesOver)
+        {
+            RequireProtectedNbd(request);
+        }
+
         if (request.Nbd is not { Length: > 0 } nbd)
         {
             return request;
@@ -241,6 +255,23 @@ internal static class RequestRules
         return address!.SocketPath is null || Path.IsPathRooted(nbd) ? request
             : throw Wrong($"nbd: '{nbd}' is neither HOST:PORT nor an absolute path");
     }
+
+    /// <summary>Whether it names a TCP port, and decides neither for TLS nor against it.</summary>
+    public static bool LeavesNbdOpen(this AttachRequest request) =>
+        request is { TlsCert: null, IsInsecure: not true } && NbdAddress.IsTcp(request.Nbd);
+
+    public static void RequireProtectedNbd(AttachRequest request)
+    {
+        if (request.LeavesNbdOpen())
+        {
+            throw Wrong(NbdAddress.RiskOf(request.Nbd!), NbdProtections);
+        }
+    }
+
+    /// <summary>Why an NVMe host without a secret is refused.</summary>
+    public static string RiskOfNvme(string volume) =>
+        $"volume {volume} would have no NVMe secret, so anybody who reaches a node and knows the host's " +
+        "NQN could use it";
 
     public static bool HasFrontends(this AttachRequest request) =>
         request.Ublk || (request.Nbd ?? request.VhostUser ?? request.Nvme) is not null;

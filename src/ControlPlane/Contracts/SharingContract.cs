@@ -7,9 +7,16 @@ namespace Ublk.ControlPlane.Contracts;
 /// </param>
 internal sealed record ShareRequest(string Node, string? Nbd = null)
 {
+    /// <summary>Whether a TCP address is meant although the volume's export has no TLS.</summary>
+    public bool? IsInsecure { get; init; }
+
     public static ShareRequest Checked(ShareRequest request)
     {
-        _ = RequestRules.Checked(new AttachRequest { Node = request.Node, Ublk = true, Nbd = request.Nbd });
+        // As in a takeover, the attachment decides on TLS.
+        _ = RequestRules.Checked(new AttachRequest
+        {
+            Node = request.Node, Nbd = request.Nbd, IsInsecure = request.IsInsecure, TakesOver = true,
+        });
         return request;
     }
 }

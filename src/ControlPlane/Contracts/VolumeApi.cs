@@ -65,7 +65,7 @@ internal static class VolumeApi
     /// <summary>Attach a volume to a node; replies when it is served</summary>
     /// <remarks>
     /// Over HTTPS the request must name its node, and an NBD address, TLS files or an NVMe host need the role
-    /// administer.
+    /// administer. A takeover that names no frontend keeps the present ones, or else gets a block device.
     /// </remarks>
     /// <value>The volume</value>
     public static Endpoint<AttachRequest, VolumeView> AttachVolume { get; } =

@@ -14,7 +14,7 @@ internal static class AttachmentCauses
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =
         [DetachedTooFew, Silent, NotRunning, Creating, Filling, Deleting, Leaving, FrontendMissing,
-            DetachedDegraded, NoFrontend, Moved, Detached];
+            DetachedDegraded, NoFrontend, Moved, Detached, WithoutTls];
 
     /// <summary>Says which frontends of a served volume are not available; null if all are.</summary>
     public static string? MissingFrontendOf(VolumeSituation s)
@@ -160,7 +160,7 @@ internal static class AttachmentCauses
                 "take the volume over: the replicas that answer have every acknowledged write. If node " +
                 $"{s.AttachedNode} is only disconnected, it is fenced" +
                 (s.Facts.Record.Attachment?.Nvme is null ? " and I/O on its device fails." : "."),
-                OperatorCommand.TakeOver(s.Volume, target, s.Facts.Record.Attachment));
+                OperatorCommand.TakeOver(s.Volume, target));
         }
         else if (s.Node(s.AttachedNode)?.IsReplaced() == true)
         {
@@ -193,13 +193,25 @@ internal static class AttachmentCauses
         return "no active node can be reached";
     }
 
+    private static IEnumerable<Finding> WithoutTls(VolumeSituation s)
+    {
+        string?[] plain = [s.Facts.Record.Attachment?.Nbd, s.Facts.Record.Sharing?.Standby.Nbd];
+        if (Array.Find(plain, NbdAddress.IsTcp) is { } address)
+        {
+            yield return Findings.Of(FindingCode.NbdWithoutTls, Severity.Note,
+                $"volume {s.Volume} serves NBD at {address} without TLS, so anyone who can connect to that " +
+                "port can use its data. To end that, detach it, and attach it with a unix socket, or with " +
+                "--tls-cert, --tls-key and --tls-ca.", OperatorCommand.Show(s.Volume));
+        }
+    }
+
     private static IEnumerable<Finding> NotRunning(VolumeSituation s)
     {
         if (s.Phase == VolumePhase.NotRunning)
         {
             // A detach is refused while an NVMe host waits at the other nodes.
-            string mend = s.Facts.Record.Attachment is { Nvme: not null } now
-                ? $"{OperatorCommand.TakeOver(s.Volume, s.AttachedNode!, now)} serves it again"
+            string mend = s.Facts.Record.Attachment is { Nvme: not null }
+                ? $"{OperatorCommand.TakeOver(s.Volume, s.AttachedNode!)} serves it again"
                 : $"{OperatorCommand.Detach(s.Volume)} ends the attachment";
             yield return Findings.Of(FindingCode.NotRunning, Severity.Critical,
                 $"volume {s.Volume} is attached to node {s.AttachedNode}, whose daemon answers but does " +

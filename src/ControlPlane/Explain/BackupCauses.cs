@@ -8,7 +8,8 @@ namespace Ublk.ControlPlane.Explain;
 internal static class BackupCauses
 {
     /// <summary>The causes, most severe first.</summary>
-    public static IReadOnlyList<Cause> All { get; } = [.. ((Cause[])[Overdue, NodeAway, Failed, TrialFailed])
+    public static IReadOnlyList<Cause> All { get; } =
+        [.. ((Cause[])[Overdue, NodeAway, Failed, TrialFailed, NotEncrypted])
         .Select(cause => (Cause)(s => s.Facts.NamedBackups.Count == 0 ? cause(s)
             : cause(s).Concat(NamedOf(s).SelectMany(named => cause(named)))))];
 
@@ -97,6 +98,18 @@ internal static class BackupCauses
                 $"failed{Phrase.InParentheses(problem)}, so its backups may be useless. It is tried again " +
                 "after a week; to do so now, fix the cause and set the schedule again.",
                 OperatorCommand.ShowBackups(s.Volume));
+        }
+    }
+
+    // A schedule cannot write to an encrypted repository without the naming key.
+    private static IEnumerable<Finding> NotEncrypted(VolumeSituation s)
+    {
+        if (ScheduleOf(s) is { NamingKeyFile: null } schedule && ScheduleRules.IsS3(schedule.Repository))
+        {
+            yield return Findings.Of(FindingCode.BackupNotEncrypted, Severity.Note,
+                $"the backups of volume {s.Volume}{From(schedule)} are not encrypted, so whoever can read " +
+                $"{schedule.Repository} has its data. To end that, create another repository with " +
+                "--key-file, and set the schedule again.", OperatorCommand.ShowBackups(s.Volume));
         }
     }
 

@@ -46,4 +46,8 @@ internal static partial class FindingCode
     /// <summary>The volume's NVMe host is connected to no node that answers.</summary>
     /// <remarks>On the host, run the command that <c>qublk volume show VOLUME</c> prints.</remarks>
     public const string NvmeUnconnected = "nvme-unconnected";
+
+    /// <summary>Anybody who reaches a node and knows the NVMe host's NQN can use the volume.</summary>
+    /// <remarks>Detach the volume, and attach it with <c>--nvme-secret FILE</c>.</remarks>
+    public const string NvmeWithoutSecret = "nvme-without-secret";
 }

@@ -72,6 +72,10 @@ internal static partial class FindingCode
     /// <remarks>Read <c>journalctl -u qublk</c> on the attached node.</remarks>
     public const string FrontendMissing = "frontend-missing";
 
+    /// <summary>NBD is served over TCP without TLS, so anyone who can connect can use the volume.</summary>
+    /// <remarks>Detach the volume, and attach it with a unix socket or with the TLS options.</remarks>
+    public const string NbdWithoutTls = "nbd-without-tls";
+
     /// <summary>The queried node has lost the volume to another node. I/O on its old device fails.</summary>
     /// <remarks>Use the volume on the node that <c>qublk volume show VOLUME</c> names.</remarks>
     public const string Moved = "attached-elsewhere-now";
@@ -212,7 +216,7 @@ internal static partial class FindingCode
     /// <remarks>
     /// Run <c>systemctl start qublk</c> on that node. If the node is permanently lost, run
     /// <c>qublk volume replace-replica VOLUME REPLICA</c>, but only if the finding suggests it. If the host
-    /// has lost its disk, run <c>qublk node join TOKEN --address HOST --replaces NODE</c> on it.
+    /// has lost its disk, run <c>qublk node join - --address HOST --replaces NODE</c> on it.
     /// </remarks>
     public const string ReplicaNodeSilent = "replica-node-silent";
 
@@ -340,6 +344,10 @@ internal static partial class FindingCode
     /// <summary>The last trial restore failed. The backups may be useless.</summary>
     /// <remarks><c>qublk backup verify REPO</c> says which backups are intact.</remarks>
     public const string TrialRestoreFailed = "trial-restore-failed";
+
+    /// <summary>The backups in S3 are not encrypted, so whoever can read the bucket has the data.</summary>
+    /// <remarks>Create another repository with <c>--key-file</c>, and back up to that.</remarks>
+    public const string BackupNotEncrypted = "backup-not-encrypted";
 
     /// <summary>A new volume does not yet have all the data of its source, and cannot be used.</summary>
     /// <remarks>

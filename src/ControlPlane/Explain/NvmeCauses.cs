@@ -11,7 +11,7 @@ internal static class NvmeCauses
     public static IReadOnlyList<Cause> All { get; } =
     [
         Fenced, SecondMachine, WriterUnreached, SecretRefused, SecretsDiffer, PathMissing, SlowKeepAlive,
-        Unconnected,
+        Unconnected, WithoutSecret,
     ];
 
     /// <summary>Whether the host is connected, but none of its requests can succeed.</summary>
@@ -33,6 +33,17 @@ internal static class NvmeCauses
                 "longer match the volume. On that host, run " +
                 $"'nvme disconnect -n {ExportOf(s)!.Subsystem}', unmount the volume, connect again, " +
                 "and check its data.",
+                OperatorCommand.Show(s.Volume));
+        }
+    }
+
+    private static IEnumerable<Finding> WithoutSecret(VolumeSituation s)
+    {
+        if (ExportOf(s) is { SecretFingerprint: null })
+        {
+            yield return Findings.Of(FindingCode.NvmeWithoutSecret, Severity.Note,
+                $"volume {s.Volume} has no NVMe secret, so anybody who reaches a node and knows the host's " +
+                "NQN can use it. To end that, detach it, and attach it with --nvme-secret FILE.",
                 OperatorCommand.Show(s.Volume));
         }
     }

@@ -1,6 +1,4 @@
-using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
-using Ublk.ControlPlane.Metadata;
 using static Ublk.Uring.ShellWord;
 
 namespace Ublk.ControlPlane.Explain;
@@ -18,7 +16,7 @@ internal static class OperatorCommand
 
     public static Advice CreateToken { get; } = new("qublk token create");
 
-    public static Advice JoinAsWitness { get; } = new("qublk node join TOKEN --address HOST --witness");
+    public static Advice JoinAsWitness { get; } = new("qublk node join - --address HOST --witness");
 
     public static Advice StartDaemon(string node) => new("systemctl start qublk", node);
 
@@ -75,7 +73,7 @@ internal static class OperatorCommand
 
     /// <summary>Gives a node's name and replicas to the empty host on which it is run.</summary>
     public static Advice JoinInPlaceOf(string node) =>
-        new($"qublk node join TOKEN --address HOST --replaces {node}");
+        new($"qublk node join - --address HOST --replaces {node}");
 
     /// <summary>Can lose acknowledged writes: for a finding's text only, never for its command.</summary>
     public static Advice AcceptLoss(string volume, IEnumerable<string> kept, IEnumerable<string> off) =>
@@ -105,31 +103,6 @@ internal static class OperatorCommand
 
     /// <summary>Attaches the volume to another node, with the same frontends.</summary>
     /// <param name="node">Name of the target node.</param>
-    public static Advice TakeOver(string volume, string node, AttachmentRecord? former) =>
-        TakeOver(volume, node, former is null ? new AttachRequest() : AttachRequest.Of(former));
-
-    /// <summary>The same, for a caller that has only the volume's view.</summary>
-    public static Advice TakeOver(string volume, string node, AttachRequest former)
-    {
-        // A path or a wildcard is valid on every node. For the old node's address, use the default socket.
-        string nbd = former.Nbd switch
-        {
-            null => "",
-            ['/', ..] path => $" --nbd {Quote(path)}",
-            var address when HostPort.IsWildcard(address) => $" --nbd {Quote(address)}",
-            _ => " --nbd",
-        };
-        string device = former switch
-        {
-            { Nvme: { } host } => $" --nvme {Quote(host)}",
-            { VhostUser: { } path } => path == "" ? " --vhost-user" : $" --vhost-user {Quote(path)}",
-            { Ublk: false, Nbd: not null } => "",
-            _ => " --ublk",
-        };
-        string tls = former.TlsCert is null ? ""
-            : $" --tls-cert {Quote(former.TlsCert)} --tls-key {Quote(former.TlsKey!)}" +
-                $" --tls-ca {Quote(former.TlsCa!)}";
-        string access = former is { IsReadOnly: true } ? " --read-only" : "";
-        return new($"qublk volume attach {volume} --node {node}{device}{nbd}{tls}{access} --takeover");
-    }
+    public static Advice TakeOver(string volume, string node) =>
+        new($"qublk volume attach {volume} --node {node} --takeover");
 }

@@ -30,8 +30,10 @@ internal static class Balance
             .ToDictionary(load => (load.Node, load.Room.Disk));
         List<VolumeRecord> volumes = [.. state.Volumes.Where(volume =>
             volume is { Standing: VolumeStanding.Ready, Configuration.Next: null, Wanted: null })];
+        HashSet<string> encrypted = [.. volumes
+            .Where(one => DiskChoice.StaysEncrypted(rooms, one, one.Policies.Class)).Select(one => one.Name)];
         var moves = new List<ReplicaMove>();
-        while (Best(state, volumes, loads) is { } move)
+        while (Best(state, volumes, loads, encrypted) is { } move)
         {
             moves.Add(move);
             loads[(move.From, move.FromDisk)] = loads[(move.From, move.FromDisk)].Without(move.SizeBytes);
@@ -45,7 +47,8 @@ internal static class Balance
     }
 
     private static ReplicaMove? Best(
-        ClusterState state, List<VolumeRecord> volumes, Dictionary<(uint, string), NodeLoad> loads)
+        ClusterState state, List<VolumeRecord> volumes, Dictionary<(uint, string), NodeLoad> loads,
+        HashSet<string> encrypted)
     {
         foreach (NodeLoad from in loads.Values.OrderByDescending(one => one.Share).ThenBy(one => one.Node))
         {
@@ -58,6 +61,7 @@ internal static class Balance
                 long size = volume.Configuration.SizeBytes;
                 NodeLoad[] targets = [.. loads.Values.Select(to => to.With(size)).Where(to =>
                     to.LeftBytes >= 0 && to.Share * WorthACopy < from.Share &&
+                    (to.Room.IsEncrypted == true || !encrypted.Contains(volume.Name)) &&
                     IsPossible(state, volume, replica, to.Room))];
                 if (targets.Length > 0)
                 {

@@ -15,25 +15,39 @@ internal sealed class DiskChoice(
     public IReadOnlyList<NodeCapacity> Best =>
         field ??= [.. rooms.GroupBy(room => room.Node).Select(disks => BestOf([.. disks]))];
 
+    /// <summary>Whether only encrypted disks will do.</summary>
+    public bool NeedsEncryption { get; init; }
+
     public static DiskChoice For(
         ClusterState state, IReadOnlyList<NodeCapacity> rooms, VolumeRecord volume) =>
-        new(state, rooms, volume.Configuration.SizeBytes, volume.Policies.Class);
+        new(state, rooms, volume.Configuration.SizeBytes, volume.Policies.Class)
+        {
+            NeedsEncryption = StaysEncrypted(rooms, volume, volume.Policies.Class),
+        };
+
+    /// <summary>
+    /// Whether new copies of a volume's data need encrypted disks, because none of its replicas is known to
+    /// lie on a plain one. A class without any encrypted disk is the operator's choice against that.
+    /// </summary>
+    public static bool StaysEncrypted(IReadOnlyList<NodeCapacity> rooms, VolumeRecord volume, string? wanted)
+    {
+        bool Has(bool isEncrypted) => rooms.Any(room => room.IsEncrypted == isEncrypted &&
+            volume.Replicas.Any(replica => replica.IsOn(room.Node, room.Disk)));
+        return Has(isEncrypted: true) && !Has(isEncrypted: false) &&
+            rooms.Any(room => room.IsEncrypted == true && DiskRecord.Suits(room.Class, wanted));
+    }
 
     /// <summary>Whether a replica lies on a disk that is not of its volume's class.</summary>
     public static bool HasWrongClass(ClusterState state, VolumeRecord volume, ReplicaRecord replica) =>
         state.Node(replica.Node)?.Disk(replica.Disk) is { } disk &&
         !DiskRecord.Suits(disk.Class, volume.Policies.Class);
 
-    /// <summary>Whether there is nothing to choose, so that the node need not be asked.</summary>
-    public static bool IsPlain(ClusterState state, uint node, string? diskClass) =>
-        diskClass is null && state.Node(node)?.StoredDisks is null;
-
     /// <summary>The disk of a chosen or named node. The node itself refuses if it lacks room.</summary>
     /// <param name="leaving">The replica that the new one replaces; null for none.</param>
     /// <exception cref="CommandException">None of its disks will do.</exception>
     public string On(uint node, ReplicaRecord? leaving = null)
     {
-        if (IsPlain(state, node, diskClass))
+        if (diskClass is null && !NeedsEncryption && state.Node(node)?.StoredDisks is null)
         {
             return DiskRecord.FirstName;
         }
@@ -66,13 +80,19 @@ internal sealed class DiskChoice(
     private NodeCapacity BestOf(NodeCapacity[] disks)
     {
         NodeCapacity[] ofClass = Array.FindAll(disks, disk => DiskRecord.Suits(disk.Class, diskClass));
-        NodeCapacity[] fit = Array.FindAll(
-            ofClass, disk => disk.Obstacle is null && disk.LeftBytes(state.Overcommit) >= sizeBytes);
         if (ofClass.Length == 0)
         {
             return disks[0] with { Refusal = $"has no disk of class {diskClass}" };
         }
 
+        ofClass = Array.FindAll(ofClass, disk => !NeedsEncryption || disk.IsEncrypted == true);
+        if (ofClass.Length == 0)
+        {
+            return disks[0] with { Refusal = "has no encrypted disk for a volume that is encrypted so far" };
+        }
+
+        NodeCapacity[] fit = Array.FindAll(
+            ofClass, disk => disk.Obstacle is null && disk.LeftBytes(state.Overcommit) >= sizeBytes);
         if (fit.Length > 1)
         {
             return Placement.Lightest([.. NodeLoad.Of(state, fit).Select(load => load.With(sizeBytes))]).Room;

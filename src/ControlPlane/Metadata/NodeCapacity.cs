@@ -15,6 +15,9 @@ internal readonly record struct NodeCapacity(
 
     public string? Class { get; init; }
 
+    /// <summary>Null if that is unknown.</summary>
+    public bool? IsEncrypted { get; init; }
+
     /// <summary>Why it is not meant for a new replica, as said of its node; null if it is.</summary>
     public string? Refusal { get; init; }
 

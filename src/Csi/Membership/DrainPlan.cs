@@ -172,7 +172,7 @@ internal sealed class DrainPlan(
             return "its replicas are being rebuilt on other nodes";
         }
 
-        string advice = $"if its files are lost, run 'qublk node join TOKEN --replaces {member.Name}' in " +
+        string advice = $"if its files are lost, run 'qublk node join - --replaces {member.Name}' in " +
             "its daemon's pod";
         if (VolumesOn(member).FirstOrDefault(volume => volume.IsChanging || volume.Snapshots?.AtRisk > 0 ||
             !AreEnough(volume.Replicas.Where(IsFit), volume, member)) is { } needy)

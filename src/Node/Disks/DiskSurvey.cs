@@ -26,11 +26,14 @@ internal sealed record DiskSurvey(
     /// <summary>Null unless the disk lies in a file, and something is wrong with that.</summary>
     public DiskFileFault? FileFault { get; private init; }
 
+    /// <summary>Null for a disk that cannot be read.</summary>
+    public bool? IsEncrypted { get; private init; }
+
     /// <summary>Blocks.</summary>
     public static DiskSurvey Read(string folder) =>
         Of(Directory.GetFileSystemEntries(folder)).WithRoomOf(folder) with
         {
-            FileFault = BackingFile.FaultOf(folder),
+            FileFault = BackingFile.FaultOf(folder), IsEncrypted = EncryptedDevice.Holds(folder),
         };
 
     /// <summary>The space that a file takes; 0 if it is missing. Blocks.</summary>

@@ -36,7 +36,7 @@ internal sealed class NodeLifecycle(
             $"node {known.Name} is starting or failed to start", "try again, or see the daemon's log")
         : new CommandException(ExitCode.NotFound,
             "this node belongs to no cluster yet",
-            "create one: qublk node init --address HOST, or join one: qublk node join TOKEN --address HOST"));
+            "create one: qublk node init --address HOST, or join one: qublk node join - --address HOST"));
 
     /// <summary>Starts the node if the directory has a node identity.</summary>
     public async Task StartAsync()

@@ -36,6 +36,13 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
 
         AttachmentRules.RequireNoService(isRepeated ? null : VolumeIn(state, volume));
         AttachmentRules.RequireHolder(state, VolumeIn(state, volume), request.Holder, node.Id);
+        if (request.TakesOver)
+        {
+            request = Inheriting(request, VolumeIn(state, volume), node);
+            RequestRules.RequireProtectedNbd(request);
+        }
+
+        NvmeOperations.RequireSecret(VolumeIn(state, volume), request);
         await RefuseHopelessAsync(VolumeIn(state, volume), request, cancellationToken);
         SecureNbd? secure = null;
         if (request.TlsCert is { } certificate)
@@ -132,6 +139,18 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
 
         PeerAttachRequest peerRequest = record.AttachmentOn(to.Id) is { } known
             ? PeerAttachRequest.As(volume, known) : cluster.PeerRequestFor(volume, record.Attachment, to);
+        if (peerRequest.Nbd is not null && NbdAddress.IsTcp(request.Nbd) && request.IsInsecure != true)
+        {
+            throw new CommandException(ExitCode.Usage,
+                NbdAddress.RiskOf(request.Nbd!), "use a unix socket, or accept that with --insecure");
+        }
+
+        if (request.IsInsecure == true && peerRequest.SecureNbd is not null)
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"volume {volume} has TLS, and keeps it on the second node", "omit --insecure");
+        }
+
         if (record.IsStandbyNode(to.Id) && At(request.Nbd, peerRequest) != peerRequest)
         {
             throw new CommandException(ExitCode.Busy,
@@ -164,6 +183,32 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
         }
 
         return await cluster.ChangedVolumeAsync(volume, cancellationToken);
+    }
+
+    // Fills in what a takeover leaves open, so that a hurried operator opens no door by omission.
+    private AttachRequest Inheriting(AttachRequest request, VolumeRecord volume, NodeRecord to)
+    {
+        if ((volume.AttachmentOn(to.Id) ?? volume.Attachment) is not { IsTemporary: false } now)
+        {
+            return request.HasFrontends() ? request : request with { Ublk = true };
+        }
+
+        var former = AttachRequest.Of(now);
+        if (!request.HasFrontends())
+        {
+            PeerAttachRequest moved = cluster.PeerRequestFor(volume.Name, now, to);
+            request = former with
+            {
+                Nbd = moved.SecureNbd?.Address ?? moved.Nbd, TakesOver = true, Holder = request.Holder,
+                IsReadOnly = request.IsReadOnly,
+            };
+        }
+        else if (request is { Nbd: not null, TlsCert: null, IsInsecure: not true })
+        {
+            request = request with { TlsCert = former.TlsCert, TlsKey = former.TlsKey, TlsCa = former.TlsCa };
+        }
+
+        return request with { IsReadOnly = request.IsReadOnly ?? former.IsReadOnly };
     }
 
     // A takeover would wait for the replica that went on alone, and then blame the network.

@@ -14,6 +14,9 @@ internal sealed record ClonePlan(
     /// <summary>Whether its source was created with --checksums. The clone then is too.</summary>
     public bool HasChecksums { get; init; }
 
+    /// <summary>The volume that has the snapshot.</summary>
+    public required VolumeRecord Source { get; init; }
+
     /// <summary>Null if the request is not for a clone.</summary>
     /// <exception cref="CommandException">The snapshot cannot be cloned so.</exception>
     public static async Task<ClonePlan?> OfAsync(
@@ -53,7 +56,7 @@ internal sealed record ClonePlan(
                join copy in copies on CopyPlace.Of(replica) equals copy.Place
                where !found.IsDamagedAt(copy.Place)
                select (replica, copy.Stored.DataBytes),
-        ]) { HasChecksums = found.Volume.WasCreatedWithChecksums };
+        ]) { HasChecksums = found.Volume.WasCreatedWithChecksums, Source = found.Volume };
     }
 
     /// <summary>What a replica on a disk would share; null if it cannot.</summary>

@@ -253,7 +253,7 @@ internal sealed class ClusterAccess(IClusterHost host, TimeProvider time)
                 throw other is null ? silent : new CommandException(ExitCode.TimedOut,
                     silent.Message,
                     "if that node is down, take the volume over: " +
-                    OperatorCommand.TakeOver(volume, other.Name, attachment).Line);
+                    OperatorCommand.TakeOver(volume, other.Name).Line);
             }
         }
 

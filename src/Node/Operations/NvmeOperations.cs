@@ -24,6 +24,17 @@ internal static class NvmeOperations
         Key = request.NvmeSecret is [_, ..] secret ? NvmeSecret.KeyOf(secret, host) : request.NvmeSecret,
     };
 
+    /// <summary>Refuses a new export that would lack a secret only because the request names none.</summary>
+    public static void RequireSecret(VolumeRecord volume, AttachRequest request)
+    {
+        if (request is { Nvme: { } host, NvmeSecret: null } && volume.NvmeExport()?.Host != host &&
+            (volume.Nvme?.Host != host || volume.Nvme.Key is null))
+        {
+            throw new CommandException(ExitCode.Usage, RequestRules.RiskOfNvme(volume.Name),
+                "add --nvme-secret FILE, or accept that with --nvme-secret none");
+        }
+    }
+
     public static bool IsHostConnected(this ObservedCluster observed, VolumeRecord volume) =>
         observed.State.Nodes.Any(node => observed.NvmePathOf(volume, node.Id) is not null);
 

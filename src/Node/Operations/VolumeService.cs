@@ -120,7 +120,7 @@ internal sealed class VolumeService(
         bool shares = clone is { Shareable.Count: > 0 };
         ReplicaGoal goal = GoalOf(request, observed.State);
         DegradePolicy degrade = request.Degrade ?? DegradeRules.UsualFor(observed.State, goal.Replicas);
-        DiskChoice disks = DisksFor(request, observed, shares ? clone : null);
+        DiskChoice disks = DisksFor(request, observed, clone);
         IReadOnlyList<uint> nodes = NodesFor(request, goal, degrade, observed.State, disks);
         if (nodes.FirstOrDefault(node => observed.ReportOf(node) is null) is > 0 and uint silent)
         {
@@ -269,7 +269,7 @@ internal sealed class VolumeService(
     private static DiskChoice DisksFor(VolumeRequest request, ObservedCluster observed, ClonePlan? clone)
     {
         IReadOnlyList<NodeCapacity> disks = observed.Rooms;
-        if (clone is not null)
+        if (clone is { Shareable.Count: > 0 })
         {
             disks = [.. disks.Where(disk => clone.SharedOn(disk.Node, disk.Disk) is not null)];
         }
@@ -278,7 +278,12 @@ internal sealed class VolumeService(
             disks = [.. disks.OrderBy(disk => disk.Obstacle is not null).DistinctBy(disk => disk.Node)];
         }
 
-        return new(observed.State, disks, request.SizeBytes, request.Class == "" ? null : request.Class);
+        string? diskClass = request.Class == "" ? null : request.Class;
+        return new(observed.State, disks, request.SizeBytes, diskClass)
+        {
+            NeedsEncryption =
+                clone is not null && DiskChoice.StaysEncrypted(observed.Rooms, clone.Source, diskClass),
+        };
     }
 
     private static IReadOnlyList<uint> NodesFor(

@@ -25,12 +25,12 @@ internal static class AttachmentRules
 
         RequireNoService(volume);
         RequireHolder(state, volume, request.Holder, node.Value);
-        if (request.TakesOver && volume.Attachment is { Nvme: not null } export &&
+        if (request.TakesOver && volume.Attachment is { Nvme: not null } &&
             !NvmeRules.Continues(volume, request.Nvme, request.IsReadOnly))
         {
             throw new CommandException(ExitCode.Busy,
                 $"with these options, the NVMe host of volume {volume.Name} would lose its disk",
-                $"run {OperatorCommand.TakeOver(volume.Name, state.Node(node.Value)!.Name, export)}, " +
+                $"run {OperatorCommand.TakeOver(volume.Name, state.Node(node.Value)!.Name)}, " +
                 "or first detach it with --force");
         }
 

@@ -173,6 +173,7 @@ internal sealed partial class NodeReplicas
             State = health.State,
             Problem = health.Problem ?? deletion ?? DiskCorruptions.ProblemOf(survey, _time.GetUtcNow()),
             FileFault = fault,
+            IsEncrypted = survey.IsEncrypted,
             FreeBytes = survey.FreeBytes,
             TotalBytes = survey.TotalBytes,
             KeptFreeBytes = disk.KeptFreeOf(survey.TotalBytes) is > 0 and var kept ? kept : null,

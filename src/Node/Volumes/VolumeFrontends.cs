@@ -103,7 +103,6 @@ internal sealed class VolumeFrontends(
             var export = new NbdExport(request.Volume, request.Volume, target, NbdService.TargetRequests);
             var offer = new NbdOffer { Address = address, Name = request.Volume, Tls = TlsOf(request) };
             _nbd = await NbdService.BindAsync(loop, pool, [export], offer, NbdBufferGroup, host.Time,
-                warning => VolumeLog.Warned(host.Log, request.Volume, warning),
                 text => VolumeLog.Said(host.Log, LogLevel.Information, request.Volume, "tls-files", text),
                 text => VolumeLog.Said(host.Log, LogLevel.Information, request.Volume, "nbd-client", text));
         }

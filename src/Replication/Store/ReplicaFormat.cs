@@ -211,7 +211,7 @@ public static class ReplicaFormat
         bool isCreated = false;
         try
         {
-            using FileStream made = new(image, FileMode.CreateNew, FileAccess.ReadWrite, FileShare.None);
+            using FileStream made = new(image, Exclusive(FileMode.CreateNew));
             isCreated = true;
             made.SetLength(options.SizeBytes);
             made.Flush(flushToDisk: true);
@@ -279,8 +279,7 @@ public static class ReplicaFormat
         try
         {
             // Locks the file against every other user, the daemon among them.
-            return new FileStream(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None,
-                bufferSize: 0);
+            return new FileStream(path, Exclusive(FileMode.OpenOrCreate));
         }
         catch (IOException failure)
         {
@@ -288,6 +287,13 @@ public static class ReplicaFormat
                 $"cannot open {path} exclusively: {failure.Message}");
         }
     }
+
+    // The files beside the image get the mode of its metadata file.
+    private static FileStreamOptions Exclusive(FileMode mode) => new()
+    {
+        Mode = mode, Access = FileAccess.ReadWrite, Share = FileShare.None, BufferSize = 0,
+        UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
+    };
 
     private static MetadataState FirstStateOf(ReplicaFormatOptions options, bool isImageMade)
     {

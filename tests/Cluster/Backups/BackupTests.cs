@@ -49,7 +49,8 @@ public sealed class BackupTests
             Assert.Contains("is full", view.LastBackupFailure?.Problem, StringComparison.Ordinal);
             await alpha.DoAsync("backup", "prune", repository, "--keep-last", "1", "--yes");
             Assert.Equal(Mebibyte, (await RunAsync("db")).GetProperty("readBytes").GetInt64());
-            string[] trial = ["backup", "verify", repository, "db", "--restore", "--record", "--scratch"];
+            string[] trial =
+                ["backup", "verify", repository, "db", "--restore", "--record", "--check=true", "--scratch"];
             await alpha.DoAsync([.. trial, files]);
             view = await client.CallAsync(VolumeApi.Volume.For("db"), default);
             Assert.Equal((view.LastBackup?.Backup, null),

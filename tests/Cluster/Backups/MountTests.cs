@@ -19,6 +19,7 @@ public sealed class MountTests
         // So far only the journal knows this file.
         (await Qublk.ToolAsync("dd", "if=/etc/passwd", $"of={original.Mount}/users", "conv=fsync")).Done();
         await SaveAsync(node, files, $"{original.Mount}.{kind}");
+        (await Qublk.ToolAsync("chmod", "o+x", files, Path.GetDirectoryName(files)!)).Done();
         string backup = $"backup mount {files}/backups db --key-file {files}/key";
         foreach (string source in (string[])["snapshot mount db@monday", backup])
         {
@@ -26,6 +27,8 @@ public sealed class MountTests
             {
                 Assert.Equal(await File.ReadAllTextAsync("/etc/passwd"),
                     await File.ReadAllTextAsync($"{files}/old/users"));
+                Assert.Contains("Permission denied", (await AsNobodyAsync("cat", "old/users")).Error);
+                (await AsNobodyAsync("stat", "old")).Done();
                 await Assert.ThrowsAsync<IOException>(() => File.WriteAllTextAsync($"{files}/old/new", ""));
                 (await AskAsync(node, $"{source} {files}/old")).Refused(6, "is in use");
                 await node.DoAsync("backup", "prune", $"{files}/backups", "--wait", "0");
@@ -33,6 +36,9 @@ public sealed class MountTests
         }
 
         await node.DoAsync("snapshot", "delete", "db@monday", "--yes");
+
+        Task<Outcome> AsNobodyAsync(string program, string path) => Qublk.ToolAsync(
+            "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", program, $"{files}/{path}");
     });
 
     [Theory]

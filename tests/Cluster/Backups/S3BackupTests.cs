@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Findings;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Backups;
@@ -45,6 +46,26 @@ public sealed class S3BackupTests
             (await site.BackupAsync("verify", site.RestoreKey)).Refused(7, second, "cannot be restored");
             (await site.BackupAsync("run", "db", site.NamingKey)).Done();
             (await site.BackupAsync("verify", "db", site.RestoreKey)).Done();
+        });
+    }
+
+    [Fact]
+    public async Task ARepositoryWithoutAKeyIsAChoice()
+    {
+        Assert.SkipUnless(S3TestServer.IsInstalled, S3TestServer.Missing);
+        using S3TestServer server = await S3TestServer.StartAsync();
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            var site = new Site(cluster.Alpha, server);
+            (await site.BackupAsync("init")).Refused(2, "--key-file", "--no-encryption");
+            (await site.BackupAsync("list")).Refused(5, "no repository");
+            (await site.BackupAsync("init", "--no-encryption")).Done();
+            (await site.BackupAsync("init", "--if-not-exists")).Done();
+            await site.Node.CreateAsync("db", "--replicas", "1");
+            await site.Node.DoAsync(
+                "backup", "schedule", "set", Repository, "db", "--credentials-file", server.Credentials());
+            _ = await site.Node.TellsAsync("db", "backup-not-encrypted");
         });
     }
 

@@ -34,7 +34,8 @@ public sealed class NvmeAccessTests
         _ = io.Connect(name, Host, admin.Connect(name, Host));
         _ = await alpha.TellsAsync("db", "nvme-slow-keep-alive");
         (await alpha.AskAsync("volume", "share", "db", "beta")).Refused(6, "volume move");
-        (await alpha.AskAsync("volume", "attach", "db", "--nvme", Other)).Refused(6, "detach it first");
+        (await alpha.AskAsync("volume", "attach", "db", "--nvme", Other, "--nvme-secret", "none"))
+            .Refused(6, "detach it first");
         (await alpha.AskAsync("volume", "detach", "db")).Refused(6, "an NVMe host uses");
         Assert.Contains(name, (await alpha.DoAsync("volume", "detach", "db", "--force", "--yes")).Error);
         _ = Assert.ThrowsAny<IOException>(() => io.Exchange([], new byte[1]));
@@ -101,7 +102,9 @@ public sealed class NvmeAccessTests
         }
 
         await File.WriteAllTextAsync(key, $"{Secret}\r\n", Encoding.Unicode);
-        Assert.Contains("no NVMe secret", await ApplyAsync(""));
+        _ = await ApplyAsync(", nvme-secret: none");
+        _ = await alpha.TellsAsync("db", "nvme-without-secret");
+        Assert.DoesNotContain("attach it", await ApplyAsync(""));
         Assert.Contains("attach it", await ApplyAsync($", nvme-secret: {key}"));
         Assert.DoesNotContain("attach it", await ApplyAsync($", nvme-secret: {key}"));
         await alpha.DoAsync("volume", "detach", "db");
@@ -123,14 +126,15 @@ public sealed class NvmeAccessTests
         Assert.Contains(Host, shown);
         shown += alpha.ReadLog() + (await alpha.DoAsync("events", "--since", "1h")).Text;
         Assert.DoesNotContain(Secret[10..50], shown);
-        Assert.Contains("no NVMe secret", await ApplyAsync(", nvme-secret: none"));
+        _ = await ApplyAsync(", nvme-secret: none");
+        Assert.Contains("nvme-secret: none", (await alpha.DoAsync("volume", "list", "--export")).Output);
 
         await alpha.DoAsync("volume", "detach", "db");
         await alpha.TerminateAsync();
         _ = alpha.Settings.Remove("nvme");
         await alpha.StartAsync();
-        Assert.Contains(
-            "does not serve NVMe", (await alpha.AskAsync("volume", "attach", "db", "--nvme", Host)).Error);
+        Assert.Contains("does not serve NVMe",
+            (await alpha.AskAsync("volume", "attach", "db", "--nvme", Host, "--nvme-secret", "none")).Error);
         _ = Assert.ThrowsAny<System.Net.Sockets.SocketException>(() => new BlockingHost(alpha.Port()));
     });
 

@@ -30,7 +30,7 @@ internal static class NvmeBed
     public static async Task<string> ExportAsync(this TestNode node, string volume, params string[] options)
     {
         await node.CreateAsync(volume, options);
-        await node.DoAsync("volume", "attach", volume, "--nvme", Host, "--wait");
+        await node.DoAsync("volume", "attach", volume, "--nvme", Host, "--nvme-secret", "none", "--wait");
         return (await node.ExportOfAsync(volume)).Subsystem;
     }
 

@@ -24,7 +24,7 @@ public sealed class NvmeCostTests
         TestNode alpha = cluster.Alpha;
         string name = await alpha.ExportAsync("db");
         await alpha.CreateAsync("nbd");
-        await alpha.DoAsync("volume", "attach", "nbd", "--nbd", $"{alpha.Address}:10809");
+        await alpha.DoAsync("volume", "attach", "nbd", "--nbd", $"{alpha.Address}:10809", "--insecure");
         using BlockingHost admin = new(alpha.Port()), nvme = new(alpha.Port());
         using BlockingHost nbd = new(new IPEndPoint(alpha.Port().Address, 10809));
         _ = nvme.Connect(name, Host, admin.Connect(name, Host));

@@ -61,8 +61,8 @@ public sealed class NvmeFailoverTests
         await beta.DoAsync("token", "create");
         (await beta.AskAsync("volume", "move", "db", "beta")).Refused(6, "alpha does not answer");
         (await beta.AskAsync("volume", "attach", "db", "--nbd", "--takeover", "--yes"))
-            .Refused(6, $"--nvme {Host} --takeover");
-        await beta.DoAsync("volume", "attach", "db", "--nvme", Host, "--takeover", "--yes");
+            .Refused(6, "db --node beta --takeover");
+        await beta.DoAsync("volume", "attach", "db", "--takeover", "--yes");
         Assert.Equal(1, await host.ReadAsync());
     });
 

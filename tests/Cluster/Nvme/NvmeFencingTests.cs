@@ -98,7 +98,7 @@ public sealed class NvmeFencingTests
         }
         else
         {
-            await alpha.DoAsync("volume", "attach", "db", "--nvme", Host);
+            await alpha.DoAsync("volume", "attach", "db", "--nvme", Host, "--nvme-secret", "none");
         }
 
         Assert.Equal(IoError, await host.WriteAsync(2));

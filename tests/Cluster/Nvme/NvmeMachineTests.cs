@@ -39,7 +39,7 @@ public sealed class NvmeMachineTests
         await beta.UntilLoggedAsync(": second-machine:");
 
         await alpha.DoAsync("volume", "detach", "db", "--force", "--yes");
-        await alpha.DoAsync("volume", "attach", "db", "--nvme", Host);
+        await alpha.DoAsync("volume", "attach", "db", "--nvme", Host, "--nvme-secret", "none");
         IPAddress source = IPAddress.Parse(Elsewhere);
         using BlockingHost admin = new(alpha.Port(), s_otherId, source);
         using BlockingHost io = new(alpha.Port(), s_otherId, source);

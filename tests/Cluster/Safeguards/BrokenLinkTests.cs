@@ -130,7 +130,7 @@ public sealed class BrokenLinkTests
             int port = ((IPEndPoint)stranger.LocalEndpoint).Port;
             await alpha.DoAsync(
                 "volume", "create", "db", "--size", "16M", "--node", "alpha", "--failover", "auto");
-            await delta.DoAsync("volume", "attach", "db", "--nbd", $"{delta.Address}:{port}");
+            await delta.DoAsync("volume", "attach", "db", "--nbd", $"{delta.Address}:{port}", "--insecure");
             await alpha.DoAsync("node", "maintain", "delta");
             await alpha.DoAsync("node", "maintain", "delta", "--end");
             await alpha.DoAsync("volume", "move", "db", "delta");

@@ -35,7 +35,8 @@ public sealed class RotTests
             Assert.Equal(StoredContent.Of(bytes), await StoredContent.OfAsync(alpha.SocketOf("db"), "db")));
         await alpha.UntilEventAsync(EventKinds.BlockRepaired);
 
-        await alpha.DoAsync("volume", "attach", "db", "--nvme", NvmeBed.Host, "--wait");
+        await alpha.DoAsync(
+            "volume", "attach", "db", "--nvme", NvmeBed.Host, "--nvme-secret", "none", "--wait");
         await ReadBesideRotAsync(async () =>
         {
             await using var host = NvmeBed.Connect((await alpha.ExportOfAsync("db")).Subsystem, alpha);

@@ -30,7 +30,7 @@ internal static class NvmeVerbs
         string host = step.Random.OneIn(5) ? "nqn.other" : "nqn.host";
         return step.ChangeAsync(
             VolumeApi.AttachVolume.For(volume),
-            new() { Node = step.Node.Name, Nvme = host, TakesOver = takesOver },
+            new() { Node = step.Node.Name, Nvme = host, NvmeSecret = "", TakesOver = takesOver },
             now => step.AttachmentOnNode(now)?.Nvme == host);
     }
 

@@ -35,7 +35,7 @@ internal static partial class Adviser
                 VolumeApi.AttachVolume.For(volume),
                 new()
                 {
-                    Node = node, Ublk = !words.Contains("--nvme"), Nvme = All("--nvme").FirstOrDefault(),
+                    Node = node, Ublk = !words.Contains("--takeover"),
                     TakesOver = words.Contains("--takeover"),
                 }),
             ["volume", "detach", var volume, ..] =>

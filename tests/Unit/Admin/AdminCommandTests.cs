@@ -112,8 +112,8 @@ public sealed class AdminCommandTests
     [InlineData("volume attach web", Attached, "attach web {'ublk':true,'takesOver':false}")]
     [InlineData("volume attach web --node b --nbd", Attached,
         "attach web {'node':'b','ublk':false,'nbd':'','takesOver':false}")]
-    [InlineData("volume attach --nbd 127.0.0.1:1 --ublk web", Attached,
-        "attach web {'ublk':true,'nbd':'127.0.0.1:1','takesOver':false}")]
+    [InlineData("volume attach --nbd 127.0.0.1:1 --insecure --ublk web", Attached,
+        "attach web {'ublk':true,'nbd':'127.0.0.1:1','isInsecure':true,'takesOver':false}")]
     [InlineData("volume set web --ack durable --on-quorum-loss suspend --failover auto --quorum 1",
         Made + "; it has --ack durable --on-quorum-loss error --failover auto --degrade never " +
         "--scrub never --checksums\n" +
@@ -226,12 +226,14 @@ public sealed class AdminCommandTests
         await using AdminHost host = await AdminHost.StartAsync();
         string token = JoinToken.Create(new ClusterId(5), new string('1', 64), ["x:1"]).ToString();
         CommandResult run = await host.RunAsync("node join - --address a --name n --domain r", token + "\n");
-        Assert.Equal(new CommandResult(0, "a (a.example:7450) is node 1 of the cluster", ""), run);
+        const string Prompt = "Paste the token, and press Enter:";
+        Assert.Equal(new CommandResult(0, "a (a.example:7450) is node 1 of the cluster", Prompt), run);
         Assert.Equal(
             [$"begin {{'name':'n','address':'a:7450','domain':'r','token':'{token}'}}", "nodes"],
             host.Operations.Calls, StringComparer.Ordinal);
         run = await host.RunAsync("node join - --address a", "");
-        Assert.Equal(new CommandResult(2, "", "qublk: there is no token on standard input"), run);
+        Assert.Equal(2, run.Code);
+        Assert.EndsWith("qublk: there is no token on standard input", run.Error, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -10,7 +10,7 @@ public sealed class AdminConsentTests
     {
         { "volume delete web", "web", "delete web" },
         { "volume detach web --force", "web", "volume web; detach web {'isForced':true}" },
-        { "volume attach web --takeover", "web", "attach web {'ublk':true,'takesOver':true}" },
+        { "volume attach web --takeover", "web", "attach web {'ublk':false,'takesOver':true}" },
         { "volume remove-replica web 3", "web", "give up web 3 {'writeQuorum':0}" },
         { "node remove b", "b", "remove b; nodes; status" },
     };

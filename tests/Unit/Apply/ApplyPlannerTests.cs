@@ -78,7 +78,7 @@ public sealed class ApplyPlannerTests
         Assert.Contains(problem, Problems(volume, s_cluster));
 
     [Theory]
-    [InlineData("name: web, attachment: {node: b}", "qublk volume attach web --node b --ublk --takeover")]
+    [InlineData("name: web, attachment: {node: b}", "qublk volume attach web --node b --takeover")]
     [InlineData("name: web, attachment: absent", "qublk volume detach web --force")]
     [InlineData("name: new, size: 1G, nodes: [a]", "node a does not answer")]
     [InlineData("name: web, nodes: [a, b]", "its replica on c cannot go while the one on a is not in sync")]
@@ -140,7 +140,7 @@ public sealed class ApplyPlannerTests
     [Fact]
     public void AVolumeStaysWhereAFailoverHasPutIt()
     {
-        const string Volume = "name: web, attachment: {node: a, nbd: 'a.example:10809'}";
+        const string Volume = "name: web, attachment: {node: a, nbd: 'a.example:10809', insecure: true}";
         ClusterView cluster = With(s_web with
         {
             Failover = FailoverPolicy.Auto,
@@ -166,8 +166,9 @@ public sealed class ApplyPlannerTests
     public void AnExportIsKnownByItsUri(string uri, string nbd, bool isSame)
     {
         ClusterView cluster = With(s_web with { Attachment = s_web.Attachment! with { Nbd = uri } });
-        Assert.Equal(
-            isSame, Plan($"name: web, attachment: {{node: a, ublk: true, nbd: {nbd}}}", cluster).IsEmpty);
+        string choice = nbd.Contains("tls-cert", StringComparison.Ordinal) ? "" : ", insecure: true";
+        string attachment = $"{{node: a, ublk: true, nbd: {nbd}{choice}}}";
+        Assert.Equal(isSame, Plan($"name: web, attachment: {attachment}", cluster).IsEmpty);
     }
 
     [Theory]

@@ -33,18 +33,10 @@ internal static class AttachmentScenarios
         new("deleting-no-leader", "deleting", Healthy.Detached()
             .Record(record => record with { Standing = VolumeStanding.Deleting }).NoLeader()),
         new("silent-takeover-possible", "unknown", Healthy.Silent()),
-        new("silent-takeover-of-nbd", "unknown", Healthy.Silent().Record(record => record with
+        new("nbd-without-tls", "healthy", Healthy.Record(record => record with
         {
-            Attachment = record.Attachment! with { IsDevice = false, Nbd = "/run/my clients/db.sock" },
-        })),
-        new("silent-takeover-of-nbd-address", "unknown", Healthy.Silent().Record(record => record with
-        {
-            Attachment = record.Attachment! with { Nbd = "alpha.example:10809" },
-        })),
-        new("silent-takeover-of-nbd-wildcard", "unknown", Healthy.Silent().Record(record => record with
-        {
-            Attachment = record.Attachment! with { IsDevice = false, Nbd = "[::]:10809" },
-        })),
+            Attachment = record.Attachment! with { Nbd = "[::]:10809" },
+        }).View(view => view with { Attachment = view.Attachment! with { Nbd = "nbd://alpha:10809/db" } })),
         new("silent-failover-waits", "unknown", Healthy.Away("gamma").Silent()
             .Record(record => record with { Failover = FailoverPolicy.Auto }).With(facts => facts with
             {

@@ -61,6 +61,11 @@ internal static class ClusterScenarios
         new("replicas-below-wanted-spare", "degraded",
             Policies(new() { Goal = new(4, 3) }).Joined("delta", 4)),
         new("replicas-above-wanted", "healthy", Policies(new() { Goal = new(2, 2) })),
+        new("backup-not-encrypted", "healthy", BackedUp(hours: 1).Record(record => record with
+        {
+            BackupSchedule = record.BackupSchedule! with { Repository = "s3://offsite" },
+            Backups = new() { LastGood = record.Backups!.LastGood! with { Repository = "s3://offsite" } },
+        })),
         new("wrong-class", "healthy", Policies(new() { Class = "nvme" })),
         new("scrub-overdue", "healthy",
             Policies(new() { Scrub = new(86_400, Now.AddDays(-5).ToUnixTimeMilliseconds(), null) })),

@@ -25,6 +25,14 @@ internal static class NvmeScenarios
                     Nvme = view.Attachment.Nvme! with { SecretRefusal = WrongSecret },
                 },
             })),
+        new("nvme-without-secret", "healthy", With(2000, Optimized, Inaccessible, Inaccessible)
+            .View(view => view with
+            {
+                Attachment = view.Attachment! with
+                {
+                    Nvme = view.Attachment.Nvme! with { SecretFingerprint = null },
+                },
+            })),
         new("nvme-on-one-node", "healthy", With(2000, Optimized)),
         new("nvme-writer-unreached", "suspended", With(2000, Unconnected, Inaccessible, Inaccessible)),
         new("nvme-fenced", "suspended", With(2000, Optimized, Fenced, Inaccessible)),
@@ -42,6 +50,7 @@ internal static class NvmeScenarios
     public static NvmeView ViewOf(long keepAliveMs, params NvmePathState[] states) => new()
     {
         Host = Host, Subsystem = "nqn.2014-08.org.nvmexpress:uuid:1", Device = "/dev/disk/by-id/nvme-uuid.1",
+        SecretFingerprint = "1",
         Paths =
         [
             .. states.Zip(

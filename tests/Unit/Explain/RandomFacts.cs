@@ -75,7 +75,7 @@ internal sealed class RandomFacts(int[] choices)
                 },
                 BackupSchedule = Since() is not { } set ? null : new BackupScheduleRecord
                 {
-                    Repository = "/repo", MinuteOfDay = 0, Node = Among(1u, 2u, 77u),
+                    Repository = Among("/repo", "s3://b"), MinuteOfDay = 0, Node = Among(1u, 2u, 77u),
                     SinceMs = set.ToUnixTimeMilliseconds(), Trial = Among(new TrialSettings(), null),
                 },
                 Backups = new BackupHistory { LastGood = Result(), LastRun = Result(), LastTrial = Result() },
@@ -143,6 +143,7 @@ internal sealed class RandomFacts(int[] choices)
                 {
                     RefusedAddress = Among(null, "192.0.2.2"),
                     SecretRefusal = Among(null, NvmeScenarios.WrongSecret),
+                    SecretFingerprint = Among(null, "1"),
                 },
             OnQuorumLoss = Among<QuorumLossPolicy?>(null, QuorumLossPolicy.Suspend, QuorumLossPolicy.Error),
         },

@@ -81,6 +81,7 @@ public sealed class VolumeExplainerTests
                 file.StartsWith("tests/Cluster/Snapshots/", StringComparison.Ordinal) ||
                 file.StartsWith("tests/Cluster/Safeguards/", StringComparison.Ordinal) ||
                 file.StartsWith("tests/Cluster/Services/", StringComparison.Ordinal) ||
+                file.StartsWith("tests/Cluster/Backups/", StringComparison.Ordinal) ||
                 file.StartsWith("tests/Cluster/Nvme/", StringComparison.Ordinal) ||
                 file.StartsWith("tests/Cluster/Standbys/", StringComparison.Ordinal) ||
                 file.StartsWith("tests/Cluster/Findings/", StringComparison.Ordinal))

@@ -84,7 +84,7 @@ public sealed class RoleTests
 
     [Theory]
     [InlineData("attach web --node a --nbd /etc/nologin")]
-    [InlineData("attach web --node a --nbd 192.0.2.1:10809")]
+    [InlineData("attach web --node a --nbd 192.0.2.1:10809 --insecure")]
     [InlineData("attach web --node a --nbd --tls-cert /a --tls-key /b --tls-ca /c")]
     [InlineData("share web b --nbd /etc/nologin")]
     public async Task OnlyAnAdministratorNamesFilesAndPortsOfANode(string line)

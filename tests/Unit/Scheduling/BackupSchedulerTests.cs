@@ -33,7 +33,8 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         _scheduler = new BackupScheduler(
             this,
             new BackupSchedulerContext(
-                "/socket", Scratch, () => _spareBytes, RunAsync, note => _events.Add(note.Kind.Name)),
+                "/socket", () => [new("data", Scratch, _spareBytes, IsEncrypted: false)], RunAsync,
+                note => _events.Add(note.Kind.Name)),
             _clock);
         Set(schedule => schedule);
     }
@@ -198,6 +199,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
     [Fact]
     public async Task ATrialLeavesTheReplicasTheirRoom()
     {
+        Set(schedule => schedule with { Trial = new() { CheckProgram = "/p" } });
         _spareBytes = Volume.Configuration.SizeBytes - 1;
         await PassAsync(s_minute, s_minute);
         Assert.Empty(TimesOf("verify"));

@@ -14,7 +14,8 @@ public sealed partial class TidyTests
 
     // State machines, whose state would only be spread over more types by a split.
     private static readonly string[] s_longTypes =
-        ["NbdTransmission", "ClusterMetadata", "ClusterMachine", "ReplicaMachine"];
+        ["NbdTransmission", "ClusterMetadata", "ClusterMachine", "ReplicaMachine",
+            "FindingCode"]; // The last is a table of constants, with the text of the manual.
 
     // What each project of the product may refer to.
     private static readonly Dictionary<string, string[]> s_references = new(StringComparer.Ordinal)

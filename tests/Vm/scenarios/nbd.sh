@@ -95,7 +95,7 @@ disconnect
 stop
 
 say 'over TCP'
-serve 127.0.0.1:10809 --block-size 512
+serve 127.0.0.1:10809 --insecure --block-size 512
 nbd-client 127.0.0.1 10809 "$dev" -block-size 512 -connections 2
 use 512
 disconnect

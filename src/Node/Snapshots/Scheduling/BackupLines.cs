@@ -33,10 +33,10 @@ internal static class BackupLines
         backup is null ? Verb("list", "0", schedule) : [.. Verb("verify", backup, schedule), "--quick"];
 
     /// <summary>Restores the volume's newest backup on trial, with the others of its group.</summary>
-    /// <param name="scratch">The directory for the image.</param>
-    public static string[] Trial(VolumeRecord volume, BackupScheduleRecord schedule, string scratch) =>
+    /// <param name="scratch">The directory for the image; null if no image is written.</param>
+    public static string[] Trial(VolumeRecord volume, BackupScheduleRecord schedule, string? scratch) =>
     [
-        .. Verb("verify", NewestOf(volume), schedule), "--restore", "--scratch", scratch,
+        .. Verb("verify", NewestOf(volume), schedule), "--restore", .. Option("--scratch", scratch),
         .. Option("--key-file", schedule.Trial?.RestoreKeyFile),
         .. Option("--check", schedule.Trial?.CheckProgram),
     ];

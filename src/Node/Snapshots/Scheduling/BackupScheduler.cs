@@ -7,12 +7,11 @@ namespace Ublk.Node.Snapshots.Scheduling;
 
 /// <summary>What scheduled backups need of their node.</summary>
 /// <param name="Socket">The daemon's admin socket.</param>
-/// <param name="Scratch">The directory of a trial restore that names none; deleted afterwards.</param>
-/// <param name="SpareBytes">How much room the replicas can spare there.</param>
+/// <param name="Scratches">Lists a place on each of the node's disks that works.</param>
 /// <param name="RunAsync">Runs a command line of this program; returns why it failed, or null.</param>
 /// <param name="Tell">Publishes an event.</param>
 internal sealed record BackupSchedulerContext(
-    string Socket, string Scratch, Func<long> SpareBytes,
+    string Socket, Func<IReadOnlyList<TrialScratch>> Scratches,
     Func<string[], CancellationToken, Task<ChildFailure?>> RunAsync, Action<ControlNote> Tell);
 
 /// <summary>
@@ -214,18 +213,16 @@ internal sealed class BackupScheduler(
     private async Task<string?> TryRestoreAsync(VolumeRecord[] group, CancellationToken over)
     {
         (VolumeRecord volume, BackupScheduleRecord schedule) = (group[0], group[0].BackupSchedule!);
-        string? named = schedule.Trial!.Scratch;
-        long sizeBytes = group.Sum(one => one.Configuration.SizeBytes);
-        if (named is null && context.SpareBytes() is var spare && spare < sizeBytes)
+        string? scratch = schedule.Trial!.Scratch;
+        if (scratch is null && schedule.Trial.CheckProgram is not null &&
+            TrialScratch.TryChoose(context.Scratches(), group, out scratch) is { } problem)
         {
-            return $"the image may take {Sizes.Format(sizeBytes)}, but the disk of the replicas can spare " +
-                $"only {Sizes.Format(Math.Max(0, spare))}; set the schedule again with --scratch and a " +
-                "directory on another disk";
+            return $"{problem}; set the schedule again with --scratch and a directory for the image";
         }
 
         try
         {
-            string[] trial = BackupLines.Trial(volume, schedule, named ?? context.Scratch);
+            string[] trial = BackupLines.Trial(volume, schedule, scratch);
             return (await context.RunAsync(trial, over))?.Problem;
         }
         finally
@@ -237,9 +234,9 @@ internal sealed class BackupScheduler(
     /// <summary>Deletes the image that a killed trial restore has left beside the replicas.</summary>
     public void ClearScratch()
     {
-        if (Directory.Exists(context.Scratch))
+        foreach (TrialScratch left in context.Scratches().Where(one => Directory.Exists(one.Folder)))
         {
-            Directory.Delete(context.Scratch, recursive: true);
+            Directory.Delete(left.Folder, recursive: true);
         }
     }
 

@@ -44,12 +44,9 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
         await host.Started.WaitAsync(ending);
         RunningNode node = host.Required;
         void Publish(ControlNote note) => node.Services.Tell(note.Subject, note.Kind, note.Text);
-
-        // A tenth is where the disk counts as nearly full.
-        long SpareBytes() => new DriveInfo(node.Directory.Root) is var disk
-            ? disk.AvailableFreeSpace - (disk.TotalSize / 10) : 0;
         var backups = new BackupSchedulerContext(
-            host.Settings.AdminSocket, Path.Combine(node.Directory.Root, "trial-restore"), SpareBytes,
+            host.Settings.AdminSocket,
+            () => [.. node.Services.Replicas.Disks.All.Select(TrialScratch.On).OfType<TrialScratch>()],
             (line, over) => ChildCommand.RunAsync(line, time, over), Publish);
         var loop = new ScheduleLoop(node.Metadata, node.Services.Log, time);
         var mover = new BackupMover(node, time);

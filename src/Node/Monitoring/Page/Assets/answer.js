@@ -76,7 +76,7 @@ export function noticeView(feeds) {
       h('h2', {}, 'This daemon belongs to no cluster yet'),
       h('p', {}, 'Create one on this host:'), command('qublk node init --address HOST'),
       h('p', {}, 'Or join one, with a token from ', h('code', {}, 'qublk token create'), ':'),
-      command('qublk node join TOKEN --address HOST'),
+      command('qublk node join - --address HOST'),
     ]
     : [
       h('h2', {}, 'This node is starting, or has failed to start'),

@@ -1,0 +1,175 @@
+using System.Text.Json;
+using Ublk.Node.Disks;
+using Ublk.Testing;
+using Ublk.Tests.Cluster.Findings;
+using Ublk.Tests.Cluster.Nvme;
+using Ublk.Tests.Cluster.Snapshots;
+using Ublk.Uring;
+using Xunit;
+
+namespace Ublk.Tests.Cluster.Safeguards;
+
+/// <summary>Nobody gets at a volume's data because its operator has left an option out.</summary>
+public sealed class ExposureTests
+{
+    private const int Usage = 2;
+
+    [Fact]
+    public Task AnOpenPortIsAChoice() => NvmeBed.RunAsync(nodes: 2, test: async cluster =>
+    {
+        TestNode alpha = cluster.Alpha;
+        string port = $"{alpha.Address}:0", file = $"{alpha.Log}.yaml", image = $"{alpha.Log}.img";
+        await alpha.CreateAsync("db", "--replicas", "2");
+        (await alpha.TypeAsync($"volume attach db --nbd {port}")).Refused(Usage, "--insecure");
+        (await alpha.TypeAsync($"volume attach db --nbd {port} --takeover --yes"))
+            .Refused(Usage, "--insecure");
+        (await alpha.TypeAsync($"volume attach db --nvme {NvmeBed.Host}"))
+            .Refused(Usage, "--nvme-secret none");
+        foreach ((string key, string value) in new[] { ("nbd", port), ("nvme", NvmeBed.Host) })
+        {
+            string body = $$"""{"{{key}}": "{{value}}"}""";
+            Assert.Equal(400, (await alpha.RefusalOfAsync("POST", "volumes/db/attach", body)).Status);
+            await File.WriteAllTextAsync(file,
+                $"volumes: [{{name: web, size: 8M, attachment: {{node: alpha, {key}: '{value}'}}}}]");
+            Assert.Contains("would have no", (await alpha.AskAsync("apply", file, "--yes")).Text);
+            Assert.Null(await alpha.VolumeAsync("web"));
+        }
+
+        Assert.False((await cluster.ViewAsync("db")).TryGetProperty("attachment", out _));
+        (await alpha.AskAsync("local", "export", image, "--nbd", port)).Refused(Usage, "--insecure");
+        (await alpha.TypeAsync($"snapshot export db@any --nbd {port}")).Refused(Usage, "--insecure");
+
+        await alpha.DoAsync("volume", "attach", "db", "--nbd");
+        string share = $"volume share db beta --nbd {cluster.Beta.Address}:0";
+        (await alpha.TypeAsync(share)).Refused(Usage, "--insecure");
+        (await alpha.TypeAsync($"{share} --insecure")).Done();
+        _ = await alpha.TellsAsync("db", "nbd-without-tls");
+    });
+
+    [Fact]
+    public async Task ATakeoverKeepsTlsAndReadOnlyUnlessItIsToldOtherwise()
+    {
+        using var files = new Certificates();
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode alpha, TestNode beta, TestNode gamma) = (cluster.Alpha, cluster.Beta, cluster.Gamma);
+            await alpha.CreateAsync("db");
+            await alpha.DoAsync(
+                ["volume", "attach", "db", "--nbd", "127.0.0.1:0", "--read-only", .. files.Options]);
+            Assert.Equal((true, true), await TakeOverAsync(beta));
+            Assert.Equal((true, true), await TakeOverAsync(gamma, "--nbd", "127.0.0.1:0"));
+            Assert.Equal(
+                (false, false),
+                await TakeOverAsync(alpha, "--nbd", $"{alpha.Address}:0", "--insecure", "--writable"));
+
+            // An export that is open already needs no new consent, and gets its new node's address.
+            Assert.Equal((false, false), await TakeOverAsync(beta));
+            Assert.Contains($"nbd://{beta.Address}:", (await beta.DoAsync("volume", "show", "db")).Output);
+        });
+
+        // What a client finds.
+        async Task<(bool HasTls, bool IsReadOnly)> TakeOverAsync(TestNode node, params string[] options)
+        {
+            Outcome taken = await node.DoAsync(
+                ["volume", "attach", "db", "--takeover", "--yes", "--wait", "--json", .. options]);
+            string uri = taken.Json.GetProperty("attachment").GetProperty("nbd").GetString()!;
+            JsonElement info = (await Qublk.ToolAsync(
+                "nbdinfo", "--json", $"{uri}?tls-certificates={files.Folder}")).Done().Json;
+            return (info.GetProperty("TLS").GetBoolean(),
+                info.GetProperty("exports")[0].GetProperty("is_read_only").GetBoolean());
+        }
+    }
+
+    [Fact]
+    public async Task AMirrorsFilesArePrivate()
+    {
+        await using TestCluster cluster = await TestCluster.PrepareAsync(1);
+        string folder = Directory.CreateDirectory($"{cluster.Alpha.Log}.mirror").FullName;
+        await cluster.Alpha.DoAsync(
+            "replica", "format", $"{folder}/a.img", "--size", "1M", "--replica", "1",
+            "--cluster", new string('1', 32), "--volume", new string('7', 32));
+        Assert.Contains($"{folder}/a.img", Directory.GetFiles(folder));
+        Assert.All(Directory.GetFiles(folder), file =>
+            Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(file)));
+    }
+
+    [Fact]
+    public async Task ATrialPutsNoPlainImageOnADiskByItself()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2);
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
+            Assert.SkipWhen(
+                EncryptedDevice.Holds(beta.Data) || EncryptedDevice.Holds("/var/tmp"),
+                "this host's disks are encrypted");
+            string repo = $"{beta.Run}/repo", key = $"--key-file {beta.Run}/key";
+            string naming = $"--naming-key-file {beta.Run}/naming";
+            await alpha.ServeAsync("db", "--node", "alpha");
+            _ = await alpha.FillAsync("db", 1, seed: 1);
+            await beta.DoAsync($"backup init {repo} {key} {naming}".Split(' '));
+            (await beta.TypeAsync($"backup run {repo} db {naming}")).Done();
+
+            string trial = $"backup verify {repo} db --restore {key}";
+            (await beta.TypeAsync($"{trial} --scratch {beta.Run}/unused")).Done();
+            Assert.False(Directory.Exists($"{beta.Run}/unused"));
+            (await beta.TypeAsync($"{trial} --check true")).Refused(Usage, "--scratch");
+
+            // Beta has no replica of the volume.
+            (await beta.TypeAsync(
+                $"backup schedule set {repo} db --trial-restore --check true {key} {naming}")).Done();
+            _ = await alpha.TellsAsync("db", "trial-restore-failed");
+            Assert.Contains(
+                "nor an encrypted disk", (await alpha.AskAsync("volume", "explain", "db", "--json")).Output);
+        });
+    }
+
+    [Fact]
+    public async Task AnEncryptedVolumeStaysOnEncryptedDisks()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "mount namespaces need root");
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            nodes: 4, set: node => ShowDisk(node, isEncrypted: node.Name != "gamma"));
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode alpha = cluster.Alpha;
+            await alpha.ServeAsync("db", "--node", "alpha", "--node", "beta");
+            byte[] bytes = new byte[(await cluster.ViewAsync("db")).GetProperty("sizeBytes").GetInt64()];
+            (await alpha.FillAsync("db", 1, seed: 1)).CopyTo(bytes, 0);
+            (await alpha.TypeAsync("volume add-replica db --node gamma")).Refused(1, "no encrypted disk");
+            (await alpha.TypeAsync("volume add-replica db")).Done();
+            await TestCluster.UntilInSyncAsync(alpha, "db");
+            Assert.DoesNotContain("gamma", TestCluster.HoldersOf(await cluster.ViewAsync("db")));
+            await cluster.AllHaveAsync("db", bytes);
+
+            await alpha.DoAsync("snapshot", "create", "db", "--name", "one");
+            Assert.Contains("no encrypted disk",
+                (await alpha.TypeAsync("volume create copy --from db@one --node gamma")).Error);
+
+            // Nobody can ask a dead node what its disk was.
+            await cluster.Beta.KillAsync();
+            Assert.Contains(
+                "no encrypted disk", (await alpha.TypeAsync("volume replace-replica db 2")).Error);
+            Assert.Empty(Directory.GetFiles(cluster.Gamma.FolderOf(null), "*.img"));
+
+            // A class of plain disks is a choice.
+            await cluster.Gamma.DoAsync("disk", "add", cluster.Gamma.Data, "--class", "plain");
+            (await alpha.TypeAsync("volume create copy --from db@one --node gamma --class plain")).Done();
+        });
+    }
+
+    // Few hosts of tests have dm-crypt. So the daemon, in a mount namespace of its own, sees the entry that
+    // the kernel would have for the device of its data directory.
+    private static void ShowDisk(TestNode node, bool isEncrypted)
+    {
+        string devices = Directory.CreateDirectory($"{node.Log}.devices").FullName;
+        string mapping = Directory.CreateDirectory($"{devices}/{PathStatus.DeviceOf(devices)}/dm").FullName;
+        File.WriteAllText($"{mapping}/uuid", isEncrypted ? "CRYPT-LUKS2-0-disk\n" : "LVM-0\n");
+        node.Program =
+        [
+            "unshare", "--mount", "--propagation", "slave", "sh", "-ec",
+            "mount --bind \"$0\" /sys/dev/block; exec \"$@\"", devices, .. node.Program,
+        ];
+    }
+}
