@@ -14,7 +14,8 @@ internal sealed class Expiry(
         request.Owners.ToLookup(owner => owner.Schedule, StringComparer.Ordinal);
 
     /// <param name="damaged">The backups that are known not to be whole.</param>
-    public HashSet<string> Kept(HashSet<string> damaged)
+    /// <param name="countsNext">Whether each series is judged as if it had a new backup.</param>
+    public HashSet<string> Kept(HashSet<string> damaged, bool countsNext = false)
     {
         HashSet<string> kept = new(all, StringComparer.Ordinal);
         kept.ExceptWith(request.Delete);
@@ -35,7 +36,11 @@ internal sealed class Expiry(
                    CountedAs = request.Owners.Count > 0 ? heads[name].Source.Owner?.Schedule : null,
                },
         ];
-        IEnumerable<string> retained = request.Keep.Kept(judged, now).SelectMany(GroupOf);
+        IEnumerable<Candidate> next = judged.Where(_ => countsNext)
+            .DistinctBy(one => (one.CountedAs, one.Volume))
+            .Select(one => one with { Name = BackupNames.Of("next backup", now), IsWhole = true });
+        IEnumerable<string> retained =
+            request.Keep.Kept([.. judged, .. next], now).Where(heads.ContainsKey).SelectMany(GroupOf);
         kept.ExceptWith(judged.Select(one => one.Name).Except(retained, StringComparer.Ordinal));
         return kept;
     }

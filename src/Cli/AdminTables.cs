@@ -213,6 +213,11 @@ internal static class AdminTables
             move.Volume, $"{move.Replica}", Place(move.From, move.FromDisk), Place(move.To, move.ToDisk),
             Sizes.Format(move.SizeBytes),
         }));
+        foreach (ReplicaMoveView move in moves.Where(one => one.LeavesHost == true))
+        {
+            output.Say($"volume {move.Volume} is attached to node {move.From}, and its reads will cross " +
+                "the network; no other move evens out that node");
+        }
     }
 
     public static void Volumes(IReadOnlyList<VolumeView> volumes, Output output)

@@ -1,6 +1,4 @@
-using System.CommandLine;
 using System.CommandLine.Parsing;
-using System.Runtime.CompilerServices;
 using Ublk.Common;
 
 namespace Ublk.Cli;
@@ -8,14 +6,6 @@ namespace Ublk.Cli;
 /// <summary>Reads command-line values that have a unit.</summary>
 internal static class ArgumentParsers
 {
-    // A parser can report only errors to its library.
-    private static readonly ConditionalWeakTable<Token, string> s_warnings = [];
-
-    /// <summary>What the parsers have found doubtful in a valid command line.</summary>
-    public static IEnumerable<string> WarningsOf(ParseResult parse) => parse.Tokens
-        .Select(token => s_warnings.TryGetValue(token, out string? warning) ? warning : null)
-        .OfType<string>();
-
     /// <summary>Parser of options and arguments that are sizes.</summary>
     public static long Size(ArgumentResult result) => SizeOf(result, result.Tokens[0].Value);
 
@@ -30,21 +20,11 @@ internal static class ArgumentParsers
         string text = result.Tokens[0].Value;
         if (!Durations.TryParse(text, out long seconds))
         {
-            result.AddError(
+            result.AddError(Durations.AmbiguityOf(text) ??
                 $"'{text}' is not a valid duration; write a number with s, m, h, d or w, such as 1h30m");
         }
 
-        WarnOfMonths(result);
         return seconds;
-    }
-
-    /// <summary>Notes a warning if a duration may be meant as months.</summary>
-    public static void WarnOfMonths(ArgumentResult result)
-    {
-        if (Durations.WarningOf(result.Tokens[0].Value) is { } warning)
-        {
-            s_warnings.AddOrUpdate(result.Tokens[0], warning);
-        }
     }
 
     private static long SizeOf(ArgumentResult result, string text)

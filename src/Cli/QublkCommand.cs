@@ -117,12 +117,6 @@ internal sealed class QublkCommand
             return output.Fail(ExitCode.Usage, $"{errors} (see 'qublk {VerbOf(parse)}--help')");
         }
 
-        // With --json, the standard error has nothing but an error's object.
-        foreach (string warning in output.IsJson ? [] : ArgumentParsers.WarningsOf(parse))
-        {
-            output.Remark($"qublk: {warning}");
-        }
-
         return await parse.InvokeAsync(context, ended);
     }
 

@@ -36,15 +36,15 @@ internal static partial class Durations
             (seconds, lastUnit) = (seconds + (number * unit), unit);
         }
 
-        return match.Success ? seconds : null;
+        return match.Success && AmbiguityOf(text) is null ? seconds : null;
     }
 
-    /// <summary>A warning for a duration that systemd would read as months; null for other texts.</summary>
-    public static string? WarningOf(string? text)
+    /// <summary>Both readings of a duration that systemd would read as months; otherwise null.</summary>
+    public static string? AmbiguityOf(string? text)
     {
         Match match = Parts().Match(text ?? "");
         return match.Success && match.Groups["unit"].Captures[0].Value == "M"
-            ? $"the M in '{text}' means minutes, not months; write m for minutes, or 30d for a month" : null;
+            ? $"the M in '{text}' can mean minutes or months; write m for minutes, or 30d for a month" : null;
     }
 
     /// <summary>Formats a duration in a suitable unit.</summary>

@@ -9,6 +9,10 @@ internal static class Phrase
     /// <summary>a; a and b; a, b and c.</summary>
     public static string And(IEnumerable<string> words) => Join(words, "and");
 
+    /// <summary>Like <see cref="And"/>, but of a long list only the first ones: a, b and 40 more.</summary>
+    public static string Some(IReadOnlyCollection<string> words, int most = 20) =>
+        And(words.Count <= most ? words : words.Take(most).Append($"{words.Count - most} more"));
+
     /// <summary>a; a or b; a, b or c.</summary>
     public static string Or(IEnumerable<string> words) => Join(words, "or");
 

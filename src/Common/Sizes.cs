@@ -50,6 +50,11 @@ internal static class Sizes
         return true;
     }
 
+    /// <summary>Both readings of a rate whose unit is usual for bits; null for other texts.</summary>
+    public static string? AmbiguityOfRate(string text) =>
+        text.Trim().Replace("/s", "", StringComparison.Ordinal) is [.., 'k' or 'K' or 'M' or 'G', 'b']
+            ? $"the b in '{text}' can mean bits or bytes; write B for bytes, and divide bits by 8" : null;
+
     /// <summary>Formats a size in the largest unit that fits, with one decimal if needed.</summary>
     public static string Format(long bytes) => ByteSize.Rounded(bytes);
 }

@@ -10,9 +10,6 @@ namespace Ublk.Cli.Apply;
 /// <summary>The verb that brings volumes to the state that a file describes.</summary>
 internal sealed class ApplyCommand
 {
-    // Enough for the 10,000 volumes of a cluster; a device or an image is refused.
-    private const int MaxFileLength = 8 << 20;
-
     private readonly Argument<string> _file = new("FILE")
     {
         Description = "The volumes in YAML or JSON, as 'qublk volume list --export' prints them; - reads " +
@@ -41,11 +38,6 @@ internal sealed class ApplyCommand
     private async Task<int> RunAsync(AdminSession session)
     {
         VolumeFile file = await ReadAsync(session, session.Value(_file));
-        if (file.Warnings.Count > 0 && !session.Output.IsJson)
-        {
-            session.Output.Remark(file.Describe(file.Warnings));
-        }
-
         bool isDryRun = session.Value(_dryRun);
         ApplyPlan plan;
         using (var first = new CommandWait(session))
@@ -54,6 +46,7 @@ internal sealed class ApplyCommand
                 .PlanAsync(mayWait: !isDryRun);
         }
 
+        plan = plan with { Notes = [.. plan.Notes, .. await LossesAsync(session, plan)] };
         Show(plan, session.Output);
         if (isDryRun)
         {
@@ -119,13 +112,34 @@ internal sealed class ApplyCommand
 
     private static async Task<VolumeFile> ParseAsync(string name, TextReader reader)
     {
-        char[] text = new char[MaxFileLength + 1];
+        char[] text = new char[FileExtent.MaxLetters + 1];
         int length = await reader.ReadBlockAsync(text);
-        return length <= MaxFileLength && !text.AsSpan(0, length).Contains('\0')
+        return length <= FileExtent.MaxLetters && !text.AsSpan(0, length).Contains('\0')
             ? VolumeFile.Parse(name, new string(text, 0, length))
             : throw new CommandException(ExitCode.Usage,
-                $"{name} is not a text of at most {Sizes.Format(MaxFileLength)}",
+                $"{name} is not a text of at most {Sizes.Format(FileExtent.MaxLetters)}",
                 "give a file of YAML or JSON in UTF-8");
+    }
+
+    private static async Task<IEnumerable<string>> LossesAsync(AdminSession session, ApplyPlan plan)
+    {
+        List<string?> losses = [];
+        foreach (ApplyStep step in plan.Steps)
+        {
+            losses.Add(step switch
+            {
+                { Kind: StepKind.Delete } =>
+                    await Losses.OfDeletionAsync(session, step.Wanted.Name) is { } manual
+                        ? $"{manual} will be deleted too" : null,
+                { Kind: StepKind.SetReplicas, Wanted.Replicas: { } count } =>
+                    Losses.OfReplicas(step.Found!, count),
+                { Kind: StepKind.SetStandby } =>
+                    await Losses.OfPointsAsync(session, step.Found!.Standby!, step.Wanted.Standby!),
+                _ => null,
+            });
+        }
+
+        return losses.OfType<string>();
     }
 
     private static void Show(ApplyPlan plan, Output output)
@@ -177,7 +191,7 @@ internal sealed class ApplyCommand
 
         foreach (ApplyStep deletion in steps.Where(step => step.Kind == StepKind.Delete))
         {
-            await DeletionPrompt.ConfirmAsync(session, deletion.Wanted.Name);
+            _ = await DeletionPrompt.ConfirmAsync(session, deletion.Wanted.Name);
         }
     }
 

@@ -20,6 +20,7 @@ internal sealed partial class ApplyPlanner
                 _notes.Add(warning);
             }
 
+            Refuse(Key.Replicas, wanted.Replicas > DataNodes ? TooFewNodes(wanted.Replicas) : null);
             Add(StepKind.CreateStandby,
                 $"create standby {string.Join(',', wanted.Volumes)}, which follows {wanted.Access}");
         }

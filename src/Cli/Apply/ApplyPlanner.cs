@@ -132,14 +132,13 @@ internal sealed partial class ApplyPlanner
         }
 
         VolumeRequest request = _wanted.ToRequest();
-        int count = _wanted.Nodes?.Count ?? _wanted.Replicas ??
-            Math.Clamp(_wanted.AllowsDegraded ? DataNodes : _room.ActiveNodes, 1, ClusterRules.UsualReplicas);
+        int count = _wanted.Nodes?.Count ?? _wanted.Replicas ?? _room.UsualReplicas;
+        Refuse(Key.Name, _room.CountVolume());
         Refuse(Key.Size, ClusterRules.ProblemOfSize(size, request.BlockBytes));
         Refuse(Key.Quorum, ClusterRules.ProblemOfQuorum(count, _wanted.WriteQuorum ?? 1));
-        var goal = ReplicaGoal.Of(count, _wanted.WriteQuorum ?? 0);
-        _ = NewNodes([], !_wanted.AllowsDegraded || count > DataNodes ? count : GoalRules.LeastOf(
-            goal, _wanted.Settings.Degrade ??
-                DegradeRules.UsualFor(_cluster.Nodes.Any(node => node.IsWitness), count)), size);
+        Refuse(Key.Name,
+            _problems.Count > 0 ? null : StandbyFields.ProblemOf(() => RequestRules.Checked(request)));
+        _ = NewNodes([], _room.FewestOf(_wanted, count), size);
         Add(StepKind.Create, $"create it with {ByteSize.Exact(size)} and " + (_wanted.Nodes is { } nodes
             ? $"replicas on {string.Join(", ", nodes)}" : $"{count} replica{(count == 1 ? "" : "s")}"));
     }
@@ -176,6 +175,8 @@ internal sealed partial class ApplyPlanner
         string[] labels = [.. _wanted.LabelDifferencesOf(found).Select(one => one.Change)];
         if (labels.Length > 0)
         {
+            var after = new LabelChange { Labels = _wanted.Labels }.ApplyTo(new() { Labels = found.Labels });
+            Refuse(Key.Labels, PolicyRules.ProblemOf(after));
             Add(StepKind.Label, $"change {string.Join(", ", labels)}");
         }
 

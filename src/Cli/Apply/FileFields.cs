@@ -12,17 +12,17 @@ namespace Ublk.Cli.Apply;
 internal sealed class FileFields
 {
     private readonly Dictionary<string, FileEntry> _entries = new(StringComparer.Ordinal);
-    private readonly List<FileProblem> _problems;
+    private readonly FileProblems _problems;
     private readonly int _line;
 
     /// <summary>Sorts the entries of a mapping to their keys.</summary>
     /// <param name="keys">The keys that it may have.</param>
-    public FileFields(FileValue.Mapping mapping, string[] keys, List<FileProblem> problems)
+    public FileFields(FileValue.Mapping mapping, string[] keys, FileProblems problems)
     {
         (_problems, _line) = (problems, mapping.Line);
         foreach (FileEntry entry in mapping.Entries)
         {
-            if (keys.FirstOrDefault(one => Spelling.Plain(one) == Spelling.Plain(entry.Key)) is not { } key)
+            if (KeyOf(entry.Key, keys) is not { } key)
             {
                 string advice = Spelling.Suggest(entry.Key, keys) ?? $"use {string.Join(", ", keys)}";
                 problems.Add(new(entry.Line, $"there is no key '{entry.Key}' here; {advice}"));
@@ -121,20 +121,14 @@ internal sealed class FileFields
         key, string.Join(" or ", ValueWords.Of<T>()), text => ValueWords.Read<T>(text.ToLowerInvariant()),
         ValueWords.Of<T>());
 
-    /// <summary>Notes a warning if the duration of a key may be meant as months.</summary>
-    public void WarnOfMonths(string key)
-    {
-        if (Durations.WarningOf((this[key] as FileValue.Scalar)?.Text) is { } warning)
-        {
-            _problems.Add(new FileProblem(_entries[key].Line, $"{key}: {warning}") { IsWarning = true });
-        }
-    }
-
     /// <summary>A value that the caller parses.</summary>
     /// <param name="expected">What it should be.</param>
     /// <param name="parse">Returns null for a wrong text.</param>
     /// <param name="words">The valid values that are words, for a suggestion.</param>
-    public T? Parsed<T>(string key, string expected, Func<string, T?> parse, string[]? words = null)
+    /// <param name="ambiguityOf">Returns both readings of a text that has two.</param>
+    public T? Parsed<T>(
+        string key, string expected, Func<string, T?> parse, string[]? words = null,
+        Func<string, string?>? ambiguityOf = null)
         where T : struct
     {
         if (Text(key) is not { } text)
@@ -142,9 +136,26 @@ internal sealed class FileFields
             return null;
         }
 
+        if (ambiguityOf?.Invoke(text) is { } readings)
+        {
+            Refuse(key, readings);
+            return null;
+        }
+
         T? value = parse(text);
         Refuse(key, value is not null ? null
             : Spelling.WithSuggestion($"'{text}' is not valid; write {expected}", text, words ?? []));
         return value;
+    }
+
+    private static string? KeyOf(string typed, string[] keys)
+    {
+        if (keys.Contains(typed, StringComparer.Ordinal))
+        {
+            return typed;
+        }
+
+        string plain = Spelling.Plain(typed);
+        return Array.Find(keys, one => Spelling.Plain(one) == plain);
     }
 }

@@ -22,13 +22,33 @@ internal sealed record FileEntry(int Line, string Key, FileValue Value);
 /// <summary>Something that is wrong in a file, or cannot be done.</summary>
 /// <param name="Line">Where, from 1.</param>
 /// <param name="Text">What is wrong, and what mends it.</param>
-internal sealed record FileProblem(int Line, string Text)
+internal sealed record FileProblem(int Line, string Text);
+
+/// <summary>The problems that the check of a file has found.</summary>
+internal sealed class FileProblems
 {
-    /// <summary>Whether the file is carried out all the same.</summary>
-    public bool IsWarning { get; init; }
+    // Each costs a search for what was meant, and nobody reads more.
+    private const int MaxCount = 100;
+
+    private readonly List<FileProblem> _all = [];
+
+    public IReadOnlyList<FileProblem> All => _all;
+
+    /// <exception cref="TooManyProblemsException">This one is the last that is noted.</exception>
+    public void Add(FileProblem problem)
+    {
+        _all.Add(problem);
+        if (_all.Count >= MaxCount)
+        {
+            throw new TooManyProblemsException();
+        }
+    }
 }
 
-/// <summary>A file is neither JSON nor YAML.</summary>
+/// <summary>Ends the check of a file.</summary>
+internal sealed class TooManyProblemsException() : Exception("the rest of the file was not checked");
+
+/// <summary>A file is neither JSON nor YAML, or is too large.</summary>
 internal sealed class FileSyntaxException(long line, string message) : Exception(message)
 {
     public FileProblem Problem => new((int)line, Message);

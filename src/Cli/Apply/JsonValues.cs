@@ -8,6 +8,7 @@ internal ref struct JsonValues
 {
     private readonly ReadOnlySpan<byte> _bytes;
     private Utf8JsonReader _reader;
+    private FileExtent _extent;
     private int _countedBytes;
     private int _line = 1;
 
@@ -58,14 +59,19 @@ internal ref struct JsonValues
         return _reader.TokenType;
     }
 
-    private FileValue Value() => _reader.TokenType switch
+    private FileValue Value()
     {
-        JsonTokenType.StartObject => Mapping(_line),
-        JsonTokenType.StartArray => Sequence(_line),
-        JsonTokenType.Null or JsonTokenType.None => new FileValue.Scalar(_line, null),
-        JsonTokenType.String => new FileValue.Scalar(_line, _reader.GetString()),
-        _ => new FileValue.Scalar(_line, Encoding.UTF8.GetString(_reader.ValueSpan)),
-    };
+        FileValue value = _reader.TokenType switch
+        {
+            JsonTokenType.StartObject => Mapping(_line),
+            JsonTokenType.StartArray => Sequence(_line),
+            JsonTokenType.Null or JsonTokenType.None => new FileValue.Scalar(_line, null),
+            JsonTokenType.String => new FileValue.Scalar(_line, _reader.GetString()),
+            _ => new FileValue.Scalar(_line, Encoding.UTF8.GetString(_reader.ValueSpan)),
+        };
+        _extent = _extent.With(_line, (value as FileValue.Scalar)?.Text);
+        return value;
+    }
 
     private FileValue.Mapping Mapping(int line)
     {
@@ -73,6 +79,7 @@ internal ref struct JsonValues
         while (Next() == JsonTokenType.PropertyName)
         {
             (int at, string key) = (_line, _reader.GetString()!);
+            _extent = _extent.With(at, key, isKey: true);
             _ = Next();
             entries.Add(new FileEntry(at, key, Value()));
         }

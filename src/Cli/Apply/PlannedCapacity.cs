@@ -9,6 +9,7 @@ internal sealed class PlannedCapacity
     private readonly ClusterState _state;
     private readonly List<NodeCapacity> _rooms;
     private readonly HashSet<uint> _maintained;
+    private int _volumes;
 
     public PlannedCapacity(ClusterView cluster)
     {
@@ -28,11 +29,35 @@ internal sealed class PlannedCapacity
             ],
         };
         _maintained = [.. cluster.Nodes.Where(one => one.MaintenanceSince is not null).Select(one => one.Id)];
+        _volumes = cluster.Volumes.Count;
         _rooms = [.. cluster.Nodes.OrderBy(node => node.Id).SelectMany(node => node.Rooms())];
     }
 
-    /// <summary>How many nodes take new replicas.</summary>
-    public int ActiveNodes => _state.Nodes.Count(node => node.TakesReplicas);
+    /// <summary>The replicas of a new volume whose description has no number.</summary>
+    public int UsualReplicas => Math.Clamp(LastingNodes, 1, ClusterRules.UsualReplicas);
+
+    // Not GoalRules.NodesOf: that knows a member by its keys, which the status does not have.
+    private int LastingNodes => _state.Nodes.Count(node => node is
+        { IsWitness: false, HasDisk: true, Standing: NodeStanding.Active or NodeStanding.Cordoned });
+
+    /// <summary>With how few of its replicas a new volume may begin.</summary>
+    public int FewestOf(VolumeSpec wanted, int replicas)
+    {
+        var goal = ReplicaGoal.Of(replicas, wanted.WriteQuorum ?? 0);
+        DegradePolicy degrade = wanted.Settings.Degrade ??
+            DegradeRules.UsualFor(_state.Nodes.Any(node => node.IsWitness), replicas);
+        return wanted switch
+        {
+            { AllowsDegraded: true } when replicas <= LastingNodes => GoalRules.LeastOf(goal, degrade),
+            { Replicas: null, Nodes: null } =>
+                GoalRules.FirstOf(goal, degrade, _state.Nodes.Count(node => node.TakesReplicas)),
+            _ => replicas,
+        };
+    }
+
+    /// <summary>Counts a new volume. Says why the cluster cannot have it; null if it can.</summary>
+    public string? CountVolume() => ++_volumes <= ClusterRules.MaxVolumes ? null
+        : $"a cluster has at most {ClusterRules.MaxVolumes} volumes";
 
     /// <summary>A node; null if there is none of that name.</summary>
     public NodeRecord? Find(string name) => _state.Nodes.FirstOrDefault(node => node.Name == name);

@@ -12,18 +12,19 @@ internal static class ServiceFields
     private static readonly string[] s_keys =
         [Key.Name, Key.State, Key.Volumes, Key.Units, Key.Address, Key.Check, Key.Node];
 
-    public static List<VolumeSpec> Read(FileFields top, List<FileProblem> problems)
+    public static List<VolumeSpec> Read(FileFields top, FileProblems problems)
     {
         IReadOnlyList<FileValue>? items = (top[Key.Services] as FileValue.Sequence)?.Items;
         bool isList = top[Key.Services] is null || items?.All(one => one is FileValue.Mapping) == true;
         top.Refuse(Key.Services, isList ? null
             : $"write a list of services, each with keys such as '{Key.Name}' and '{Key.Volumes}'");
         List<VolumeSpec> services = [];
+        var names = new HashSet<string>(StringComparer.Ordinal);
         foreach (FileValue.Mapping item in items?.OfType<FileValue.Mapping>() ?? [])
         {
             var fields = new FileFields(item, s_keys, problems);
             VolumeSpec service = ServiceOf(fields);
-            fields.Refuse(Key.Name, services.Exists(one => one.Name == service.Name)
+            fields.Refuse(Key.Name, !names.Add(service.Name)
                 ? $"service {service.Name} is described twice; remove one" : null);
             services.Add(service);
         }

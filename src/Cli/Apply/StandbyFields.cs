@@ -18,7 +18,7 @@ internal static class StandbyFields
     private static readonly string[] s_besideKeys = [Key.Name, Key.State, Key.Replicas, "class", Key.Standby];
 
     /// <summary>Null if the volume has no such key.</summary>
-    public static StandbyRequest? Read(VolumeSpec volume, FileFields outer, List<FileProblem> problems)
+    public static StandbyRequest? Read(VolumeSpec volume, FileFields outer, FileProblems problems)
     {
         if (outer[Key.Standby] is not FileValue.Mapping mapping)
         {
@@ -42,12 +42,13 @@ internal static class StandbyFields
             Class = volume.Settings.Class is "" ? null : volume.Settings.Class,
             Access = fields.Text(StandbyOptions.From),
             EverySeconds = fields.Parsed<long>(StandbyOptions.Every, "a duration such as 1m",
-                text => Durations.TryParse(text, out long seconds) ? seconds : null),
+                text => Durations.TryParse(text, out long seconds) ? seconds : null,
+                ambiguityOf: Durations.AmbiguityOf),
             Keep = Count(StandbyOptions.Keep), KeepHourly = Count(StandbyOptions.KeepHourly),
-            LimitBytesPerSecond =
-                fields.Parsed(StandbyOptions.Limit, "a size such as 10M, or none", StandbyOptions.LimitOf),
+            LimitBytesPerSecond = fields.Parsed(
+                StandbyOptions.Limit, "a size such as 10M, or none", StandbyOptions.LimitOf,
+                ambiguityOf: Sizes.AmbiguityOfRate),
         };
-        fields.WarnOfMonths(StandbyOptions.Every);
         outer.Refuse(Key.Standby, ProblemOf(() => StandbyRequest.CheckedButForAccess(request)));
         return request;
     }

@@ -34,31 +34,32 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
         Key.TlsCert, Key.TlsKey, Key.TlsCa, Key.Insecure,
     ];
 
-    public IReadOnlyList<FileProblem> Warnings { get; private init; } = [];
-
     /// <summary>Reads a file, and checks all that can be checked without the cluster.</summary>
     /// <param name="text">JSON if it begins with a brace or a comment of JSON, else YAML.</param>
     /// <exception cref="CommandException">It is wrong; the message names each line that is.</exception>
     public static VolumeFile Parse(string name, string text)
     {
-        var problems = new List<FileProblem>();
-        List<VolumeSpec> volumes = [];
+        var problems = new FileProblems();
+        var file = new VolumeFile(name, []);
+        CommandException Refusal(IReadOnlyList<FileProblem> found, string end = "") =>
+            new(ExitCode.Usage, $"nothing was changed:\n{file.Describe(found)}{end}");
         try
         {
             text = text.TrimStart('\uFEFF').Replace("\r\n", "\n", StringComparison.Ordinal)
                 .Replace('\r', '\n');
-            volumes = VolumesOf(
+            List<VolumeSpec> volumes = VolumesOf(
                 text.AsSpan().TrimStart() is ['{' or '/', ..] ? JsonValues.Read(text) : YamlValues.Read(text),
                 problems);
+            return problems.All is [] ? file with { Volumes = volumes } : throw Refusal(problems.All);
         }
         catch (FileSyntaxException wrong)
         {
-            problems.Add(wrong.Problem);
+            throw Refusal([wrong.Problem]);
         }
-
-        var file = new VolumeFile(name, volumes) { Warnings = problems.FindAll(one => one.IsWarning) };
-        return problems.TrueForAll(one => one.IsWarning) ? file
-            : throw new CommandException(ExitCode.Usage, $"nothing was changed:\n{file.Describe(problems)}");
+        catch (TooManyProblemsException stop)
+        {
+            throw Refusal(problems.All, $"\n{stop.Message}");
+        }
     }
 
     /// <summary>Problems in the form of a compiler, one in each line.</summary>
@@ -67,10 +68,17 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
         .Select(problem => $"{Name}:{problem.Line}: {problem.Text}")) +
         (problems.Distinct().Skip(MaxShownProblems).Count() is > 0 and int more ? $"\nand {more} more" : "");
 
-    private static List<VolumeSpec> VolumesOf(FileValue whole, List<FileProblem> problems)
+    private static List<VolumeSpec> VolumesOf(FileValue whole, FileProblems problems)
     {
         FileFields? top =
             whole is FileValue.Mapping keys ? new(keys, [Key.Volumes, Key.Services], problems) : null;
+        if (((FileValue?[])[top?[Key.Volumes], top?[Key.Services]]).OfType<FileValue.Sequence>()
+            .FirstOrDefault(one => one.Items.Count > ClusterRules.MaxVolumes) is { } tooLong)
+        {
+            throw new FileSyntaxException(
+                tooLong.Line, $"the file is too large: a list has at most {ClusterRules.MaxVolumes} entries");
+        }
+
         List<VolumeSpec> services = top is null ? [] : ServiceFields.Read(top, problems);
         FileValue? list = top?[Key.Volumes];
         if (list is null && services.Count > 0)
@@ -105,7 +113,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
         return [.. volumes.Values, .. services];
     }
 
-    private static VolumeSpec? VolumeOf(FileFields fields, List<FileProblem> problems)
+    private static VolumeSpec? VolumeOf(FileFields fields, FileProblems problems)
     {
         FileValue? attachment = fields[Key.Attachment];
         var volume = new VolumeSpec
@@ -139,7 +147,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
     }
 
     // A label without a value is to be absent.
-    private static Dictionary<string, string> LabelsOf(FileFields fields, List<FileProblem> problems)
+    private static Dictionary<string, string> LabelsOf(FileFields fields, FileProblems problems)
     {
         var labels = new Dictionary<string, string>(StringComparer.Ordinal);
         fields.Refuse(Key.Labels, fields[Key.Labels] is null or FileValue.Mapping ? null
@@ -157,6 +165,8 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
             }
         }
 
+        fields.Refuse(Key.Labels, labels.Values.Count(value => value != "") <= PolicyRules.MaxLabels ? null
+            : $"a volume has at most {PolicyRules.MaxLabels} labels");
         return labels;
     }
 

@@ -11,9 +11,8 @@ internal sealed class YamlValues
     private const string MergeKey = "<<";
 
     private readonly Parser _parser;
-
-    // An alias shares its value, so a small file cannot unfold into a huge one.
-    private readonly Dictionary<AnchorName, FileValue> _anchored = [];
+    private readonly Dictionary<AnchorName, (FileValue Value, FileExtent Extent)> _anchored = [];
+    private FileExtent _extent;
     private int _line = 1;
 
     private YamlValues(string text) => _parser = new Parser(new StringReader(text));
@@ -40,12 +39,21 @@ internal sealed class YamlValues
     }
 
     // These look like blanks, and the scanner's message names another line or another cause.
-    private static FileSyntaxException? FalseBlankIn(string text) => Array.FindIndex(
-        text.Split('\n'),
-        line => line.TrimStart(' ') is ['\t', ..] || line.Contains('\u00A0', StringComparison.Ordinal))
-        is >= 0 and int at
-        ? new FileSyntaxException(at + 1, "this is not YAML: replace tabs and no-break spaces by blanks")
-        : null;
+    private static FileSyntaxException? FalseBlankIn(ReadOnlySpan<char> text)
+    {
+        int number = 1;
+        foreach (Range line in text.Split('\n'))
+        {
+            if (text[line].TrimStart(' ') is ['\t', ..] || text[line].Contains('\u00A0'))
+            {
+                return new(number, "this is not YAML: replace tabs and no-break spaces by blanks");
+            }
+
+            number++;
+        }
+
+        return null;
+    }
 
     private FileValue Document()
     {
@@ -65,16 +73,17 @@ internal sealed class YamlValues
         return found ?? new FileValue.Scalar(1, null);
     }
 
-    private FileValue Value(int depth)
+    private FileValue Value(int depth, bool isKey = false)
     {
         ParsingEvent next = _parser.Consume<ParsingEvent>();
         int line = _line = (int)next.Start.Line;
+        FileExtent before = _extent;
+        _extent = next is AnchorAlias ? _extent : _extent.With(line, (next as Scalar)?.Value, isKey);
         FileValue value = next switch
         {
             _ when depth > FileValue.MaxDepth =>
                 throw new FileSyntaxException(line, "this is nested too deeply"),
-            AnchorAlias alias => _anchored.GetValueOrDefault(alias.Value) ??
-                throw new FileSyntaxException(line, $"there is no anchor '&{alias.Value}' before this line"),
+            AnchorAlias alias => Anchored(line, alias.Value),
             Scalar { Style: ScalarStyle.Plain, Value: "" or "~" or "null" or "Null" or "NULL" } =>
                 new FileValue.Scalar(line, null),
             Scalar scalar => new FileValue.Scalar(line, scalar.Value),
@@ -84,10 +93,22 @@ internal sealed class YamlValues
         };
         if (next is NodeEvent { Anchor.IsEmpty: false } anchored)
         {
-            _anchored[anchored.Anchor] = value;
+            _anchored[anchored.Anchor] = (value, _extent.Since(before));
         }
 
         return value;
+    }
+
+    private FileValue Anchored(int line, AnchorName name)
+    {
+        if (!_anchored.TryGetValue(name, out (FileValue Value, FileExtent Extent) found))
+        {
+            throw new FileSyntaxException(line, $"there is no anchor '&{name}' before this line");
+        }
+
+        // The anchor of a key has counted no value.
+        _extent = _extent.With(line, found.Extent with { Values = Math.Max(1, found.Extent.Values) });
+        return found.Value;
     }
 
     private FileValue.Sequence Sequence(int line, int depth)
@@ -106,7 +127,7 @@ internal sealed class YamlValues
         List<FileEntry> own = [], merged = [];
         while (!_parser.TryConsume<MappingEnd>(out _))
         {
-            FileEntry entry = Value(depth) is FileValue.Scalar { Text: { } key } at
+            FileEntry entry = Value(depth, isKey: true) is FileValue.Scalar { Text: { } key } at
                 ? new FileEntry(at.Line, key, Value(depth))
                 : throw new FileSyntaxException(_line, "a key must be a word");
             if (entry.Key != MergeKey)

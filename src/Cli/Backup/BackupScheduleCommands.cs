@@ -44,9 +44,10 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
         return session.Answer(
             before?.BackupSchedule != after.BackupSchedule, after, AdminJson.Default.VolumeView,
             (view, output) => output.Say(view.BackupSchedule is not { } set
-                ? $"volume {volume} has no backup schedule; {_named.Remains()}"
-                : $"volume {volume} is backed up {SnapshotTables.Describe(set)}\n" +
-                    (BackupScheduleOptions.EndOf(before?.BackupSchedule, set, volume) ?? _named.TakesOver()) +
+                ? $"volume {volume} has no backup schedule; its backups stay"
+                : $"volume {volume} is backed up {SnapshotTables.Describe(set)}" +
+                    (BackupScheduleOptions.EndOf(before?.BackupSchedule, set, volume) is { } end
+                        ? $"\n{end}" : "") +
                     "\na new schedule makes its first backup at once; see 'qublk status'"));
     }
 
@@ -79,7 +80,8 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
         var options = new BackupScheduleOptions();
         var command = new Verb("set", "Create or replace a backup schedule",
             "The options replace the whole schedule. This node makes the first backup at once, and runs " +
-            "the schedule for as long as it is able to.",
+            "the schedule for as long as it is able to. If the counts would delete backups, the command " +
+            "lists them and asks first.",
             examples: ["backup schedule set /mnt/backup db --at 03:30 --keep-daily 7"],
             groups: s_setGroups)
         {

@@ -20,7 +20,7 @@ internal static class ImageFiles
 
     /// <summary>Opens an image.</summary>
     /// <param name="path">Its absolute path.</param>
-    /// <param name="format">Raw, or one of QEMU's drivers; null to go by its signature.</param>
+    /// <param name="format">Raw, or one of QEMU's drivers; null to go by its signature and its name.</param>
     /// <param name="mayFollow">Whether the files that it names may be read.</param>
     /// <exception cref="CommandException">It cannot be read, or not without more options.</exception>
     public static async Task<IFrozenImage> OpenAsync(
@@ -72,15 +72,30 @@ internal static class ImageFiles
 
     private static string FormatOf(BlockImage file) => RawImages.FormatOf(file) switch
     {
-        null => Raw,
+        null => DriversNamedBy(file.Path) is [var named, ..] ? throw new CommandException(ExitCode.BadImage,
+            $"{file.Path} is named like a {named} image, but has the contents of a raw disk",
+            $"give --format raw to copy its bytes as they are; if it should be {named}, it is damaged") : Raw,
         { Driver: null } packed => throw new CommandException(ExitCode.BadImage,
             $"{file.Path} is {packed.Description}, not a disk image. Give --format raw to use its bytes as " +
             $"they are, or {packed.RemedyFor(file.Path)}"),
 
-        // Nothing tells whether the device's own user wrote that signature.
-        var found when file.IsBlockDevice => throw new CommandException(ExitCode.BadImage,
-            $"the device {file.Path} looks like {found.Description}",
+        var found when !file.IsBlockDevice && DriversNamedBy(file.Path).Contains(found.Driver) =>
+            found.Driver,
+
+        // The user of a raw disk may have written that signature to it.
+        var found => throw new CommandException(ExitCode.BadImage,
+            file.IsBlockDevice ? $"the device {file.Path} looks like {found.Description}"
+                : $"{file.Path} looks like {found.Description}, but is not named like one",
             $"give --format {found.Driver} if it is one, or --format raw to copy its bytes as they are"),
-        var found => found.Driver,
+    };
+
+    // Both raw disks and qcow2 images are called .img, so that confirms nothing.
+    private static string[] DriversNamedBy(string path) => Path.GetExtension(path).ToLowerInvariant() switch
+    {
+        ".qcow" => ["qcow", "qcow2"],
+        ".vhd" => ["vpc"],
+        ".hds" => ["parallels"],
+        ['.', .. var driver] when QemuImage.Drivers.Contains(driver) => [driver],
+        _ => [],
     };
 }

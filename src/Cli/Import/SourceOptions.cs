@@ -48,7 +48,7 @@ internal sealed class SourceOptions(CompletionNames names)
 
     private readonly Option<string?> _format = new("--format")
     {
-        Description = "Format of the image (default: detected from its signature, else raw)",
+        Description = "Format of the image; needed unless its signature and its extension agree",
     };
 
     private readonly Option<bool> _follow = new(ImageFiles.FollowOption)

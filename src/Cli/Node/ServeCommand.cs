@@ -152,11 +152,6 @@ internal static class ServeCommand
             HostLog.Unprotected(log);
         }
 
-        foreach (string warning in settings.Warnings)
-        {
-            HostLog.DoubtfulSetting(log, warning);
-        }
-
         ThreadPoolGuard.Start();
         var manager = new ServiceNotifier();
         using var report = new ServiceReport(

@@ -54,13 +54,23 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         command.Arguments.Add(_volumes);
         command.Options.Add(_name);
         command.Options.Add(_selector);
-        return command.Runs(async session => session.Value(_name) is not { } name
-            ? await setOwn(session, OnlyVolume(session), await read(session))
-            : await SetAsync(session, name, await read(session) with
+        command.Options.Add(AdminVerb.Yes);
+        return command.Runs(async session =>
+        {
+            if (session.Value(_name) is { } name)
             {
-                Volumes = [.. VolumesOf(session)],
-                Selector = session.Value(_selector) is [_, ..] terms ? string.Join(',', terms) : null,
-            }));
+                return await SetAsync(session, name, await read(session) with
+                {
+                    Volumes = [.. VolumesOf(session)],
+                    Selector = session.Value(_selector) is [_, ..] terms ? string.Join(',', terms) : null,
+                });
+            }
+
+            string volume = OnlyVolume(session);
+            NamedSchedule wanted = await read(session);
+            await new ScheduleLosses(session, wanted with { Volumes = [volume] }).ConfirmAsync();
+            return await setOwn(session, volume, wanted);
+        });
     }
 
     public Command Clear(string description, Func<AdminSession, string, Task<int>> clearOwn)
@@ -83,17 +93,6 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
                 _ => throw RequestRules.Wrong("name a volume, or a schedule with --name"),
             });
     }
-
-    /// <summary>Says what a cleared schedule leaves. Only its name tells it from a later one.</summary>
-    /// <param name="name">Null for a volume's own schedule.</param>
-    public string Remains(string? name = null) =>
-        $"its {Kind}s stay, but a new schedule {Namesake(name)} takes over the kinds that it also keeps, " +
-        "such as the daily ones, and deletes those beyond its counts";
-
-    /// <summary>Says the same to somebody who sets a schedule.</summary>
-    public string TakesOver(string? name = null) =>
-        $"if there was an earlier schedule {Namesake(name)}, this one takes over its {Kind}s of the same " +
-        "kinds, such as the daily ones, and deletes those beyond the new counts";
 
     public Command List() => new Command("list", "List the named schedules").Runs(async session =>
     {
@@ -146,8 +145,6 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         }
     }
 
-    private static string Namesake(string? name) => name is null ? "for this volume" : $"named {name}";
-
     private IEnumerable<string> VolumesOf(AdminSession session) =>
         (session.Parse.GetValue(_volumes) ?? []).SelectMany(word => word.Split(','));
 
@@ -168,6 +165,7 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         Endpoint<NamedSchedule, NamedSchedule> set =
             (isOfBackups ? SnapshotApi.SetBackupSchedule : SnapshotApi.SetSnapshotSchedule).For(name);
         wanted = set.Checked(wanted);
+        await new ScheduleLosses(session, wanted with { Name = name }).ConfirmAsync();
         NamedSchedule? before = (await AllAsync(session)).FirstOrDefault(one => one.Name == name);
         NamedSchedule after = await session.Cluster.CallAsync(set, wanted, session.Ended);
         if (!isOfBackups && !session.Output.IsJson && after.Matches is [_, ..] matched)
@@ -186,7 +184,6 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
                 $"{Kind} schedule {name}: {SnapshotTables.Describe(view)}; " +
                 (view.Matches is [_, ..] matches
                     ? $"it is for {Phrase.And(matches)}" : "no volume has its labels yet") +
-                (before is null ? $"\n{TakesOver(name)}" : "") +
                 string.Concat(NotesOnBackups(before, view).Select(note => $"\n{note}"))));
     }
 
@@ -200,7 +197,7 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         }
 
         return session.Answer(
-            isThere, name, isThere ? $"{Kind} schedule {name} has ended; {Remains(name)}"
+            isThere, name, isThere ? $"{Kind} schedule {name} has ended; its {Kind}s stay"
             : ScheduleRules.Unknown(name, isOfBackups));
     }
 }

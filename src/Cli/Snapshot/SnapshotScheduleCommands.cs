@@ -43,12 +43,11 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
             {
                 if (schedule is null)
                 {
-                    output.Say($"{Describe(view)}\nthe volume's own schedule has ended; {_named.Remains()}");
+                    output.Say($"{Describe(view)}\nthe volume's own schedule has ended; its snapshots stay");
                     return;
                 }
 
                 output.Say($"{Describe(view)}; see 'qublk snapshot list'");
-                output.Say(_named.TakesOver());
                 ScheduleTables.Fits([view], output);
             });
     }
@@ -68,8 +67,8 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
             Count("--monthly", "months"), Count("--yearly", "years"),
         ];
         var command = new Verb("set", "Create or replace a snapshot schedule",
-            "The options replace the whole schedule. The first snapshot is taken at once. If you lower a " +
-            "count, the oldest snapshots are deleted.",
+            "The options replace the whole schedule. The first snapshot is taken at once. If the counts " +
+            "would delete snapshots, the command lists them and asks first.",
             examples:
             [
                 "snapshot schedule set db --hourly 24 --daily 7",

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Ublk.Cli.Help;
 using Ublk.Cli.Snapshot;
+using Ublk.Cli.Volume;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
@@ -196,7 +197,7 @@ internal sealed class StandbyCommands(CompletionNames names)
         var command = new Verb("set", "Change a standby's settings or its access file",
             examples: ["standby set db --every 5m"])
         {
-            volume,
+            volume, AdminVerb.Yes,
         };
         return options.AddTo(command, needsAccess: false).Changes(async session =>
         {
@@ -206,6 +207,11 @@ internal sealed class StandbyCommands(CompletionNames names)
             StandbyView before = settings != new StandbySettings() ? await RequiredAsync(session, volumes)
                 : throw new CommandException(
                     ExitCode.Usage, "name a setting to change", "see 'qublk standby set --help'");
+            if (await Losses.OfPointsAsync(session, before, settings) is { } loss)
+            {
+                session.Confirm(loss, "volume", name);
+            }
+
             return session.Answer(
                 settings.Access is not null || StandbyOptions.DifferencesOf(settings, before).Any(),
                 await session.Cluster.CallAsync(StandbyApi.SetStandby.For(name), settings, session.Ended),
@@ -323,13 +329,17 @@ internal sealed class StandbyCommands(CompletionNames names)
                     isChanged: false, name, $"there is no standby {string.Join(',', volumes)}");
             }
 
+            string? manual = await Losses.OfDeletionAsync(session, standby.Volumes);
             session.Confirm(
                 $"standby {StandbyTables.NameOf(standby)} will be deleted, with its data and snapshots" +
+                (manual is null ? "" : $", including {manual}") +
                 (standby.Diverged is { } kept ? $", also {kept}, which its source does not have" : ""),
                 "volume", name);
             await session.Cluster.CallAsync(StandbyApi.DeleteStandby.For(name), session.Ended);
             return session.Answer(
-                isChanged: true, name, $"standby {StandbyTables.NameOf(standby)} is deleted");
+                isChanged: true, name,
+                $"standby {StandbyTables.NameOf(standby)} is deleted" +
+                (manual is null ? "" : $", with {manual}"));
         });
     }
 }

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Ublk.Cli.Access;
 using Ublk.Cli.Volume;
+using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -42,10 +43,11 @@ internal sealed class StandbyOptions
         HelpName = "SIZE",
         CustomParser = result =>
         {
-            long? limit = LimitOf(result.Tokens[0].Value);
+            string? readings = Sizes.AmbiguityOfRate(result.Tokens[0].Value);
+            long? limit = readings is null ? LimitOf(result.Tokens[0].Value) : null;
             if (limit is null)
             {
-                result.AddError($"--{Limit}: write a size such as 10M, or none");
+                result.AddError($"--{Limit}: {readings ?? "write a size such as 10M, or none"}");
             }
 
             return limit;

@@ -7,8 +7,9 @@ namespace Ublk.Cli.Volume;
 /// <summary>Shows what a deletion destroys, so that the operator notices a wrong volume.</summary>
 internal static class DeletionPrompt
 {
+    /// <returns>The manual snapshots that go with it, in words; null for none.</returns>
     /// <exception cref="CommandException">The operator has not confirmed the deletion.</exception>
-    public static async Task ConfirmAsync(AdminSession session, string name)
+    public static async Task<string?> ConfirmAsync(AdminSession session, string name)
     {
         if (session.WouldAsk && (await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended))
             .FirstOrDefault(one => one.Name == name) is { } volume)
@@ -16,7 +17,12 @@ internal static class DeletionPrompt
             session.Output.Remark(Describe(volume, session.Context.Time.GetUtcNow()));
         }
 
-        session.Confirm($"volume {name} will be deleted, with its data and snapshots", "volume", name);
+        string? manual = await Losses.OfDeletionAsync(session, name);
+        session.Confirm(
+            $"volume {name} will be deleted, with its data and snapshots" +
+            (manual is null ? "" : $", including {manual}"),
+            "volume", name);
+        return manual;
     }
 
     private static string Describe(VolumeView volume, DateTimeOffset now)

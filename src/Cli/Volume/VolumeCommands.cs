@@ -231,12 +231,13 @@ internal sealed class VolumeCommands(CompletionNames names)
         }.Changes(async session =>
         {
             string volume = RequestRules.Volume(session.Value(name));
-            await DeletionPrompt.ConfirmAsync(session, volume);
+            string with =
+                await DeletionPrompt.ConfirmAsync(session, volume) is { } manual ? $", with {manual}" : "";
             bool isChanged = await session.RemoveAsync(
                 () => session.Cluster.CallAsync(VolumeApi.DeleteVolume.For(volume), session.Ended),
                 () => ExistsAsync(session, volume));
             return session.Answer(
-                isChanged, volume, isChanged ? $"{volume} is deleted" : $"there is no volume {volume}");
+                isChanged, volume, isChanged ? $"{volume} is deleted{with}" : $"there is no volume {volume}");
         });
     }
 
@@ -280,7 +281,7 @@ internal sealed class VolumeCommands(CompletionNames names)
         var replicas = new Option<int?>("--replicas")
         {
             Description = "Number of replicas; the cluster adds or removes replicas until the volume has " +
-                "this number",
+                "this number. A lower number needs confirmation",
             HelpName = "N",
         };
         string delayed =
@@ -299,7 +300,10 @@ internal sealed class VolumeCommands(CompletionNames names)
             Description = VolumeCreateOptions.ChecksumsHelp + "; false to end that",
         };
         Option[] options =
-            [.. VolumeSetting.All.Select(setting => setting.NewOption()), quorum, replicas, checksums];
+        [
+            .. VolumeSetting.All.Select(setting => setting.NewOption()), quorum, replicas, checksums,
+            AdminVerb.Yes,
+        ];
         foreach (Option option in options)
         {
             command.Options.Add(option);
@@ -321,10 +325,22 @@ internal sealed class VolumeCommands(CompletionNames names)
                 .. VolumeSetting.All.Select(one => one.OptionName), "--replicas", "--quorum", "--checksums"]))
         : ChangeAsync(
             session, volume,
-            () => session.Cluster.CallAsync(VolumeApi.SetVolume.For(volume), settings, session.Ended),
+            () => SendAsync(session, volume, settings),
             view => (SettingsOf(view), view.GoalQuorum(), view.WantedReplicas),
             view => $"{AdminTables.Summary(view)}; it has {SettingsOf(view.InForce())}{LatchOf(view)}" +
                 PendingOf(view, settings));
+
+    private static async Task<VolumeView> SendAsync(
+        AdminSession session, string volume, VolumeSettings settings)
+    {
+        if (settings.Replicas is { } count && !session.Value(AdminVerb.Yes) &&
+            await session.NewestAsync(volume) is { } present && Losses.OfReplicas(present, count) is { } loss)
+        {
+            session.Confirm(loss, "volume", volume);
+        }
+
+        return await session.Cluster.CallAsync(VolumeApi.SetVolume.For(volume), settings, session.Ended);
+    }
 
     // A node that does not answer does not tell what its writer began with.
     private static string PendingOf(VolumeView volume, VolumeSettings given)

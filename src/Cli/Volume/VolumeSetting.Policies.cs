@@ -42,7 +42,7 @@ internal abstract partial class VolumeSetting
             "scrub",
             new("WHEN", "never, daily, weekly, monthly, or a duration such as 14d", ScrubOf, ScrubWord)
             {
-                Words = [.. ScrubWords.Select(one => one.Word)], IsDuration = true,
+                Words = [.. ScrubWords.Select(one => one.Word)], AmbiguityOf = Durations.AmbiguityOf,
             },
             "How often the cluster scrubs the volume: never, daily, weekly, monthly (the default), or a " +
             "duration",
@@ -62,7 +62,8 @@ internal abstract partial class VolumeSetting
             Row = LimitRow,
         },
         new Policy<long>(
-            "limit-bandwidth", Amount("SIZE", "a size such as 100M", BandwidthOf, VolumeExport.SizeText),
+            "limit-bandwidth",
+            Amount("SIZE", "a size such as 100M", BandwidthOf, VolumeExport.SizeText, Sizes.AmbiguityOfRate),
             "Maximum bytes read and written per second, with K, M, G; or none (the default)",
             one => one.LimitBytesPerSecond, (one, value) => one with { LimitBytesPerSecond = value })
         {
@@ -70,7 +71,7 @@ internal abstract partial class VolumeSetting
         },
         new Policy<long>(
             "limit-burst",
-            Amount("DURATION", "a duration such as 30s", SecondsOf, DurationWord) with { IsDuration = true },
+            Amount("DURATION", "a duration such as 30s", SecondsOf, DurationWord, Durations.AmbiguityOf),
             "How much unused time at its limits the volume may save up for a burst, or none (the default)",
             one => one.LimitBurstSeconds, (one, value) => one with { LimitBurstSeconds = value })
         {
@@ -91,9 +92,10 @@ internal abstract partial class VolumeSetting
             ? $", saved up for {Durations.Format(burst)}" : ""));
 
     private static Form<long> Amount(
-        string helpName, string expected, Func<string, long?> read, Func<long, string> write) =>
+        string helpName, string expected, Func<string, long?> read, Func<long, string> write,
+        Func<string, string?>? ambiguityOf = null) =>
         new($"{helpName}|{None}", $"{expected}, or {None}", text => text is None or "0" ? 0 : read(text),
-            amount => amount == 0 ? None : write(amount));
+            amount => amount == 0 ? None : write(amount)) { AmbiguityOf = ambiguityOf ?? (_ => null) };
 
     private static ClassName? ClassOf(string text)
     {
@@ -151,7 +153,8 @@ internal abstract partial class VolumeSetting
         public string[] Words { get; init; } =
             Array.FindAll(HelpName.Split('|'), word => char.IsAsciiLetterLower(word[0]));
 
-        public bool IsDuration { get; init; }
+        /// <summary>Gets the text as it was typed, and returns both readings if it has two.</summary>
+        public Func<string, string?> AmbiguityOf { get; init; } = _ => null;
     }
 
     private sealed class Policy<T> : VolumeSetting where T : struct
@@ -181,15 +184,12 @@ internal abstract partial class VolumeSetting
                 Arity = ArgumentArity.ExactlyOne,
                 CustomParser = result =>
                 {
-                    T? value = Parse(result.Tokens[0].Value);
+                    string text = result.Tokens[0].Value;
+                    T? value = Parse(text);
                     if (value is null)
                     {
-                        result.AddError(
-                            $"{OptionName}: '{result.Tokens[0].Value}' is not valid; write {_form.Expected}");
-                    }
-                    else if (_form.IsDuration)
-                    {
-                        ArgumentParsers.WarnOfMonths(result);
+                        result.AddError($"{OptionName}: " +
+                            (_form.AmbiguityOf(text) ?? $"'{text}' is not valid; write {_form.Expected}"));
                     }
 
                     return value;
@@ -216,17 +216,13 @@ internal abstract partial class VolumeSetting
 
         protected override VolumeSettings Read(FileFields fields, VolumeSettings wanted)
         {
-            T? value = fields.Parsed(Key, _form.Expected, Parse, _form.Words);
-            if (_form.IsDuration)
-            {
-                fields.WarnOfMonths(Key);
-            }
-
+            T? value = fields.Parsed(Key, _form.Expected, Parse, _form.Words, _form.AmbiguityOf);
             fields.Refuse(
                 Key, PolicyRules.ProblemOf(_with(new(), value).ApplyTo(VolumePolicies.None, nowMs: 0)));
             return (VolumeSettings)_with(wanted, value);
         }
 
-        private T? Parse(string text) => _form.Read(text.Trim().ToLowerInvariant());
+        private T? Parse(string text) =>
+            _form.AmbiguityOf(text) is null ? _form.Read(text.Trim().ToLowerInvariant()) : null;
     }
 }

@@ -36,6 +36,9 @@ internal sealed record ReplicaMoveView(string Volume, uint Replica, string From,
 
     /// <summary>The disk that it moves to; null for the node's data directory.</summary>
     public string? ToDisk { get; init; }
+
+    /// <summary>True if the volume is attached to the node that it leaves, so reads become remote.</summary>
+    public bool? LeavesHost { get; init; }
 }
 
 /// <summary>A request to create a volume.</summary>

@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Snapshots;
 
 namespace Ublk.ControlPlane.Contracts;
@@ -116,6 +117,9 @@ internal sealed record SnapshotView
     /// <summary>When it is deleted, if it undoes a rollback and is not kept; otherwise absent.</summary>
     public DateTimeOffset? ExpiresAt { get; init; }
 
+    /// <summary>The counts of schedules that it was taken for; only these can delete it.</summary>
+    public IReadOnlyList<SnapshotRuleView>? Rules { get; init; }
+
     /// <summary>All volumes that were cut at the same moment; null for a single volume.</summary>
     public IReadOnlyList<string>? Group { get; init; }
 
@@ -128,6 +132,11 @@ internal sealed record SnapshotView
     /// <summary>The digest of its checksums, which all copies have; null if it has none yet.</summary>
     public string? Digest { get; init; }
 }
+
+/// <summary>One count of a snapshot schedule, such as that of its daily snapshots.</summary>
+/// <param name="Schedule">The schedule's name; empty for a volume's own.</param>
+/// <param name="Period">It keeps one snapshot for each such period.</param>
+internal sealed record SnapshotRuleView(string Schedule, Period Period);
 
 /// <summary>Snapshots, as far as their nodes have answered.</summary>
 /// <param name="Snapshots">By volume, then oldest first.</param>

@@ -175,17 +175,20 @@ internal static class SnapshotRules
         Repository = schedule.Repository, MinuteOfDay = MinuteOfDay(schedule.At), Node = node,
         SinceMs = sinceMs, CredentialsFile = schedule.CredentialsFile, NamingKeyFile = schedule.NamingKeyFile,
         Freezes = schedule.Freeze, Every = schedule.Every == Period.Day ? null : schedule.Every,
-        Keep = new BackupRetention(
-            schedule.KeepLast, schedule.KeepDaily, schedule.KeepWeekly, schedule.KeepMonthly)
-        {
-            Hourly = schedule.KeepHourly ?? 0, Yearly = schedule.KeepYearly ?? 0,
-        } is var keep && keep != new BackupRetention(0, 0, 0, 0) ? keep : null,
+        Keep = RetentionOf(schedule),
         Trial = !schedule.TrialRestore ? null : new TrialSettings
         {
             RestoreKeyFile = schedule.KeyFile, CheckProgram = schedule.CheckProgram,
             Scratch = schedule.Scratch,
         },
     };
+
+    /// <summary>The backups that a schedule keeps; null for all.</summary>
+    public static BackupRetention? RetentionOf(BackupScheduleSettings schedule) =>
+        new BackupRetention(schedule.KeepLast, schedule.KeepDaily, schedule.KeepWeekly, schedule.KeepMonthly)
+        {
+            Hourly = schedule.KeepHourly ?? 0, Yearly = schedule.KeepYearly ?? 0,
+        } is var keep && keep != new BackupRetention(0, 0, 0, 0) ? keep : null;
 
     /// <summary>Checks the names of volumes that are cut at one moment.</summary>
     public static void Group(IReadOnlyList<string> volumes)

@@ -12,19 +12,16 @@ internal sealed record ScheduledSnapshot(string Name, DateTimeOffset At, IReadOn
     public const string Prefix = "auto";
 
     /// <summary>Leaves out manual snapshots, and the points of a former standby.</summary>
-    public static IEnumerable<ScheduledSnapshot> Among(IEnumerable<SnapshotRecord> snapshots)
-    {
-        foreach (SnapshotRecord one in snapshots)
-        {
-            if (one.IsScheduled && one.Name.Split('-') is [Prefix, var day, var time, ..] &&
-                DateTimeOffset.TryParseExact(
-                    day + time, "yyyyMMddHHmmss", CultureInfo.InvariantCulture,
-                    DateTimeStyles.AssumeUniversal, out DateTimeOffset at))
-            {
-                yield return new(one.Name, at, one.Rules ?? []);
-            }
-        }
-    }
+    public static IEnumerable<ScheduledSnapshot> Among(IEnumerable<SnapshotRecord> snapshots) => snapshots
+        .Where(one => one.IsScheduled).Select(one => Named(one.Name, one.Rules ?? []))
+        .OfType<ScheduledSnapshot>();
+
+    /// <summary>Null if no schedule gives such a name.</summary>
+    public static ScheduledSnapshot? Named(string name, IReadOnlyList<RetentionRule> rules) =>
+        name.Split('-') is [Prefix, var day, var time, ..] && DateTimeOffset.TryParseExact(
+            day + time, "yyyyMMddHHmmss", CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal,
+            out DateTimeOffset at)
+            ? new(name, at, rules) : null;
 }
 
 /// <summary>
@@ -92,6 +89,10 @@ internal sealed class SnapshotTimetable(
             .Select(one => one.Name).ToHashSet(StringComparer.Ordinal);
         return [.. _all.Where(one => !spared.Contains(one.Name))];
     }
+
+    /// <summary>The snapshots that the next round deletes, after it has taken the one that is due.</summary>
+    public IReadOnlyList<ScheduledSnapshot> ExpiredByNextRound() =>
+        rules is [] ? [] : new SnapshotTimetable(rules, IsDue ? [.. _all, Next()] : _all, now).Expired();
 
     private static IEnumerable<ScheduledSnapshot> Firsts(
         RetentionRule rule, IEnumerable<ScheduledSnapshot> snapshots) =>

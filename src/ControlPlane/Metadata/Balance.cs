@@ -9,6 +9,9 @@ internal readonly record struct ReplicaMove(string Volume, uint Replica, uint Fr
     public required string FromDisk { get; init; }
 
     public required string ToDisk { get; init; }
+
+    /// <summary>Whether it takes the replica from the node to which the volume is attached.</summary>
+    public bool LeavesHost { get; init; }
 }
 
 /// <summary>Plans replica moves that even out the promised shares of the disks' room.</summary>
@@ -20,7 +23,8 @@ internal static class Balance
 
     /// <summary>
     /// Finds the moves, from the fullest disk first. Each move leaves the target with a lower share than the
-    /// source had before, and never reduces a volume's number of failure domains.
+    /// source had before, and never reduces a volume's number of failure domains. A host's own replica moves
+    /// only when no other can, because its reads then cross the network.
     /// </summary>
     public static IReadOnlyList<ReplicaMove> Plan(ClusterState state, IReadOnlyList<NodeCapacity> rooms)
     {
@@ -33,7 +37,8 @@ internal static class Balance
         HashSet<string> encrypted = [.. volumes
             .Where(one => DiskChoice.StaysEncrypted(rooms, one, one.Policies.Class)).Select(one => one.Name)];
         var moves = new List<ReplicaMove>();
-        while (Best(state, volumes, loads, encrypted) is { } move)
+        while ((Best(state, volumes, loads, encrypted, mayLeaveHost: false) ??
+            Best(state, volumes, loads, encrypted, mayLeaveHost: true)) is { } move)
         {
             moves.Add(move);
             loads[(move.From, move.FromDisk)] = loads[(move.From, move.FromDisk)].Without(move.SizeBytes);
@@ -48,7 +53,7 @@ internal static class Balance
 
     private static ReplicaMove? Best(
         ClusterState state, List<VolumeRecord> volumes, Dictionary<(uint, string), NodeLoad> loads,
-        HashSet<string> encrypted)
+        HashSet<string> encrypted, bool mayLeaveHost)
     {
         foreach (NodeLoad from in loads.Values.OrderByDescending(one => one.Share).ThenBy(one => one.Node))
         {
@@ -62,6 +67,7 @@ internal static class Balance
                 NodeLoad[] targets = [.. loads.Values.Select(to => to.With(size)).Where(to =>
                     to.LeftBytes >= 0 && to.Share * WorthACopy < from.Share &&
                     (to.Room.IsEncrypted == true || !encrypted.Contains(volume.Name)) &&
+                    (mayLeaveHost || !LeavesHost(volume, replica, to.Room)) &&
                     IsPossible(state, volume, replica, to.Room))];
                 if (targets.Length > 0)
                 {
@@ -69,6 +75,7 @@ internal static class Balance
                     return new ReplicaMove(volume.Name, replica.Id, from.Node, to.Node, size)
                     {
                         FromDisk = from.Room.Disk, ToDisk = to.Disk,
+                        LeavesHost = LeavesHost(volume, replica, to),
                     };
                 }
             }
@@ -78,6 +85,9 @@ internal static class Balance
 
         return null;
     }
+
+    private static bool LeavesHost(VolumeRecord volume, ReplicaRecord replica, NodeCapacity to) =>
+        volume.Attachment is { IsTemporary: false } host && host.Node == replica.Node && to.Node != host.Node;
 
     private static bool IsPossible(
         ClusterState state, VolumeRecord volume, ReplicaRecord replica, NodeCapacity to) =>

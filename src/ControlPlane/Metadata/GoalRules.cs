@@ -11,6 +11,10 @@ internal static class GoalRules
         node => node is { IsMember: true, IsWitness: false, Standing: not NodeStanding.Draining } &&
             node.HasDisk);
 
+    /// <summary>The replicas of a new volume whose owner names no number.</summary>
+    public static int UsualIn(ClusterState state) =>
+        Math.Clamp(NodesOf(state), 1, ClusterRules.UsualReplicas);
+
     /// <exception cref="CommandException">The cluster could never reach it.</exception>
     public static ReplicaGoal Checked(ReplicaGoal goal, ClusterState state)
     {
@@ -39,6 +43,14 @@ internal static class GoalRules
     public static int LeastOf(ReplicaGoal goal, DegradePolicy degrade) => degrade == DegradePolicy.Auto
         ? Math.Min(goal.WriteQuorum, QuorumRule.RecoveryOf(goal.Replicas, goal.WriteQuorum))
         : goal.WriteQuorum;
+
+    /// <summary>
+    /// The replicas that a volume with the usual number needs to begin with. It does not wait for nodes that
+    /// are cordoned or in maintenance; the cluster adds their replicas later.
+    /// </summary>
+    /// <param name="activeNodes">The nodes that take replicas now.</param>
+    public static int FirstOf(ReplicaGoal goal, DegradePolicy degrade, int activeNodes) =>
+        Math.Min(goal.Replicas, Math.Max(activeNodes, LeastOf(goal, degrade)));
 
     /// <summary>
     /// The goal after a change of the number or the quorum; null if the volume has no number.

@@ -36,8 +36,10 @@ internal static class StandbyRules
         volume.Snapshot(name ?? "") is { } snapshot && snapshot.CopiesIn(state).Any() ? snapshot : null;
 
     /// <summary>Whether a standby's round has taken it.</summary>
-    public static bool IsPoint(this SnapshotRecord snapshot) =>
-        snapshot.IsScheduled && snapshot.Name.StartsWith($"{PointPrefix}-", StringComparison.Ordinal);
+    public static bool IsPoint(this SnapshotRecord snapshot) => IsPoint(snapshot.Name, snapshot.IsScheduled);
+
+    public static bool IsPoint(string name, bool isScheduled) =>
+        isScheduled && name.StartsWith($"{PointPrefix}-", StringComparison.Ordinal);
 
     /// <summary>Whether it has never held a moment of its source.</summary>
     public static bool IsFirstCopy(this StandbyRecord standby) => standby.Point is not { IsFallback: false };
@@ -106,25 +108,37 @@ internal static class StandbyRules
         this StandbyRecord standby, VolumeRecord volume, ClusterState state)
     {
         SnapshotRecord[] points = [.. volume.Snapshots.Where(IsPoint)];
+        return Surplus(
+                [.. points.Select(one => (one.Name, one.TakenAt))], standby.Point?.Name, standby.Policy.Keep,
+                standby.Policy.KeepHourly)
+            .Select(name => volume.Snapshot(name)!).Union(points.Where(one => !one.CopiesIn(state).Any()));
+    }
 
+    /// <summary>The names of the points that two counts do not keep.</summary>
+    /// <param name="points">Those of one volume, oldest first.</param>
+    /// <param name="present">The point that a promotion would give; it always stays.</param>
+    public static IEnumerable<string> Surplus(
+        (string Name, DateTimeOffset TakenAt)[] points, string? present, int keep, int keepHourly)
+    {
         // Points that are dated after the newest would push out all later ones. They are not counted, and
         // they stay, because it may be the newest whose clock was wrong.
-        SnapshotRecord? newest = Array.Find(points, one => one.Name == standby.Point?.Name);
-        SnapshotRecord[] counted =
-            [.. points.Where(one => newest is null || !WrongClock.IsAhead(one.TakenAt, newest.TakenAt))];
+        int newest = Array.FindIndex(points, one => one.Name == present);
+        string[] counted =
+        [
+            .. points.Where(one => newest < 0 || !WrongClock.IsAhead(one.TakenAt, points[newest].TakenAt))
+                .Select(one => one.Name),
+        ];
 
         // A fallback is no moment of the source, so it goes as soon as there is one.
-        SnapshotRecord[] moments =
-            [.. counted.Where(one => !one.Name.StartsWith(FallbackPrefix, StringComparison.Ordinal))];
+        string[] moments =
+            [.. counted.Where(name => !name.StartsWith(FallbackPrefix, StringComparison.Ordinal))];
 
         // By the name, which has the same time in all volumes of a group.
         int hourLength = PointPrefix.Length + "-yyyyMMdd-HH".Length;
-        IEnumerable<SnapshotRecord> hourly =
-            moments.DistinctBy(one => string.Concat(one.Name.Take(hourLength)), StringComparer.Ordinal);
-        return counted.Except(moments.TakeLast(standby.Policy.Keep))
-            .Except(hourly.TakeLast(standby.Policy.KeepHourly))
-            .Where(one => one.Name != standby.Point?.Name)
-            .Union(points.Where(one => !one.CopiesIn(state).Any()));
+        IEnumerable<string> hourly =
+            moments.DistinctBy(name => string.Concat(name.Take(hourLength)), StringComparer.Ordinal);
+        return counted.Except(moments.TakeLast(keep), StringComparer.Ordinal)
+            .Except(hourly.TakeLast(keepHourly), StringComparer.Ordinal).Where(name => name != present);
     }
 
     public static string? ProblemOf(StandbyPolicy? policy) => policy switch

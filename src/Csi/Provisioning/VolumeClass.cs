@@ -89,8 +89,13 @@ internal sealed record VolumeClass(VolumeRequest Template, bool AllowsSharing, b
                    .Select(room => Math.Max(0, room.LeftBytes(cluster.Overcommit))).ToArray(),
         ];
         int replicas = ReplicasAmong(nodes.Length);
-        int needed = Template.AllowsDegraded == true
-            ? ReplicaGoal.Of(replicas, Template.WriteQuorum).WriteQuorum : replicas;
+        var goal = ReplicaGoal.Of(replicas, Template.WriteQuorum);
+        int needed = Template switch
+        {
+            { AllowsDegraded: true } => goal.WriteQuorum,
+            { Replicas: 0, Nodes: [] } => GoalRules.FirstOf(goal, DegradePolicy.Never, rooms.Length),
+            _ => replicas,
+        };
         long largest = rooms.Select(disks => disks.DefaultIfEmpty().Max()).OrderDescending()
             .ElementAtOrDefault(needed - 1);
         return new GetCapacityResponse

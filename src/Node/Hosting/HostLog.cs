@@ -24,7 +24,4 @@ internal static partial class HostLog
 
     [LoggerMessage(35, LogLevel.Error, "{Problem}")]
     public static partial void BackgroundFailed(ILogger log, string problem, Exception? defect);
-
-    [LoggerMessage(36, LogLevel.Warning, "setting {Warning}")]
-    public static partial void DoubtfulSetting(ILogger log, string warning);
 }

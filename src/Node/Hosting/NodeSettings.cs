@@ -141,9 +141,6 @@ internal sealed record NodeSettings
     /// <summary>Whether the node exports metrics and traces over OTLP.</summary>
     public Telemetry Telemetry { get; init; }
 
-    /// <summary>What is valid, but may not mean what was intended.</summary>
-    public IReadOnlyList<string> Warnings { get; init; } = [];
-
     /// <summary>Path of the admin API's socket.</summary>
     public string AdminSocket => Admin.AdminSocket.In(Run);
 
@@ -213,7 +210,6 @@ internal sealed record NodeSettings
                 configuration, Spelled(configuration, "notify-severity"), EventSeverity.Warning, TryEnum,
                 "note, warning or critical"),
             Telemetry = Parse(configuration, "telemetry", Telemetry.Off, TryEnum, "off or otlp"),
-            Warnings = WarningsOf(configuration),
         };
     }
 
@@ -240,14 +236,6 @@ internal sealed record NodeSettings
                 ExitCode.Usage, $"{path} is not valid JSON: {damaged.GetBaseException().Message}");
         }
     }
-
-    private static string[] WarningsOf(IConfigurationRoot configuration) =>
-    [
-        .. from name in (string[])["orphans", "certificates", "silence", "rebuild"]
-           let warning = Durations.WarningOf(configuration[name])
-           where warning is not null
-           select $"{name}: {warning}",
-    ];
 
     private static SnapshotRoom ShareOf(IConfigurationRoot configuration, string name, SnapshotRoom usual) =>
         Parse(configuration, Spelled(configuration, name), usual, SnapshotRoom.TryParse,
@@ -341,6 +329,12 @@ internal sealed record NodeSettings
         if (TextOf(configuration, name) is not { } text)
         {
             return usual;
+        }
+
+        if (name is "orphans" or "certificates" or "silence" or "rebuild" &&
+            Durations.AmbiguityOf(text) is { } readings)
+        {
+            throw new CommandException(ExitCode.Usage, $"{name}: {readings}");
         }
 
         foreach (string spelling in SpellingsOf(text))

@@ -43,6 +43,7 @@ internal sealed record FoundSnapshot(
             Consistency = Record.IsFrozen ? SnapshotConsistency.Frozen : SnapshotConsistency.Crash,
             IsScheduled = Record.IsScheduled, Group = Record.Group, Copies = copies,
             ExpiresAt = Record.ExpiresAt,
+            Rules = Record.Rules?.Select(rule => new SnapshotRuleView(rule.Schedule, rule.Period)).ToArray(),
             Digest = Record.Digest is "" ? null : Record.Digest,
             State = copies.Length == 0 ? SnapshotState.Lost : SafetyIn(state),
         };

@@ -249,21 +249,26 @@ internal sealed class VolumeService(
         return await cluster.ChangedVolumeAsync(request.Name, cancellationToken);
     }
 
-    // A volume that may begin degraded also counts the nodes that take no replica just now.
     private static ReplicaGoal GoalOf(VolumeRequest request, ClusterState state)
     {
-        bool mayLack = request.AllowsDegraded == true;
-        int nodes = mayLack ? GoalRules.NodesOf(state) : state.Nodes.Count(node => node.TakesReplicas);
         int count = request switch
         {
             { Nodes.Count: > 0 } => request.Nodes.Count,
             { Replicas: > 0 } => request.Replicas,
-            _ => Math.Clamp(nodes, 1, ClusterRules.UsualReplicas),
+            _ => GoalRules.UsualIn(state),
         };
         ReplicaGoal goal =
             ReplicaGoal.Of(count, request.WriteQuorum) with { RequiresDomains = request.RequiresDomains };
-        return mayLack ? GoalRules.Checked(goal, state) : goal;
+        return request.AllowsDegraded == true ? GoalRules.Checked(goal, state) : goal;
     }
+
+    private static int FewestFor(
+        VolumeRequest request, ReplicaGoal goal, DegradePolicy degrade, ClusterState state) => request switch
+        {
+            { AllowsDegraded: true } => GoalRules.LeastOf(goal, degrade),
+            { Replicas: > 0 } => goal.Replicas,
+            _ => GoalRules.FirstOf(goal, degrade, state.Nodes.Count(node => node.TakesReplicas)),
+        };
 
     // A drill's volume lies in the data directory if it can, because that is the disk which a drill fills.
     private static DiskChoice DisksFor(VolumeRequest request, ObservedCluster observed, ClonePlan? clone)
@@ -291,8 +296,7 @@ internal sealed class VolumeService(
         DiskChoice disks) =>
         request.Nodes.Count > 0 ? [.. request.Nodes.Select(name => DataNodeIn(state, name).Id)]
         : Placement.Require(
-            state, disks.Best, [], goal.Replicas,
-            request.AllowsDegraded == true ? GoalRules.LeastOf(goal, degrade) : goal.Replicas,
+            state, disks.Best, [], goal.Replicas, FewestFor(request, goal, degrade, state),
             request.SizeBytes, request.RequiresDomains ? DomainSpread.Require : DomainSpread.Prefer,
             state.Nodes.FirstOrDefault(node => node.IsMember && node.Name == request.PreferredNode)?.Id,
             GoalRules.LeastOf(goal, degrade));

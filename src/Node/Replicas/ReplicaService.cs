@@ -100,6 +100,7 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
                 move.Volume, move.Replica, NameOf(move.From), NameOf(move.To), move.SizeBytes)
             {
                 FromDisk = DiskRecord.ToStore(move.FromDisk), ToDisk = DiskRecord.ToStore(move.ToDisk),
+                LeavesHost = move.LeavesHost ? true : null,
             })];
 
         string NameOf(uint node) => observed.State.Node(node)!.Name;

@@ -46,7 +46,7 @@ internal sealed record OneNodeRepository(TestNode Node, string Root)
         int Runs() => Node.ReadLog().Split("volume db: backup-done").Length;
         (byte[] bytes, int before) = (await Node.FillAsync("db", 8, seed), Runs());
         string named = name is null ? "" : $" --name {name}";
-        (await Node.TypeAsync($"backup schedule set {Root} db --every year {keep}{named}")).Done();
+        (await Node.TypeAsync($"backup schedule set {Root} db --every year {keep}{named} --yes")).Done();
         await Wait.UntilAsync(() => Task.FromResult(Runs() > before), () => "the schedule does not run");
         (await Node.TypeAsync($"backup schedule clear{(name is null ? " db" : named)}")).Done();
         using AdminClient client = Node.Client();

@@ -31,7 +31,7 @@ public sealed class UpkeepTests
             await UntilOnAsync(alpha, 2, "alpha", "beta", "gamma");
 
             (await alpha.AskAsync("volume", "set", "db", "--replicas", "4")).Refused(1, "the cluster has 3");
-            await alpha.DoAsync("volume", "set", "db", "--replicas", "1");
+            await alpha.DoAsync("volume", "set", "db", "--replicas", "1", "--yes");
             await alpha.TellsAsync("db", "replicas-above-wanted");
             await UntilOnAsync(alpha, 1, "alpha");
             await load.FinishAsync();

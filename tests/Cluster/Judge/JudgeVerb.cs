@@ -223,7 +223,7 @@ internal sealed record JudgeVerb(
     {
         int count = step.OneOf([.. Enumerable.Range(1, 3).Where(one => one != step.View!.Replicas.Count)]);
         step.Volume!.Quorum = Math.Min(step.Volume.Quorum, count);
-        return step.ChangeAsync("volume", "set", step.Name, "--replicas", $"{count}", "--wait");
+        return step.ChangeAsync("volume", "set", step.Name, "--replicas", $"{count}", "--yes", "--wait");
     }
 
     private static Task<bool> AddDiskAsync(Step step) =>

@@ -26,8 +26,8 @@ public sealed class DamageTests
 
         // The cluster looks at both volumes in turn, so it has decided on the first when it is done.
         await alpha.CreateAsync("twin");
-        await alpha.DoAsync("volume", "set", "db", "--replicas", "1");
-        await alpha.DoAsync("volume", "set", "twin", "--replicas", "1", "--wait");
+        await alpha.DoAsync("volume", "set", "db", "--replicas", "1", "--yes");
+        await alpha.DoAsync("volume", "set", "twin", "--replicas", "1", "--yes", "--wait");
         Assert.Equal(2, await cluster.VotersAsync("db"));
         (await alpha.AskAsync("volume", "remove-replica", "db", "2", "--yes")).Refused(6, "has damage");
         (await alpha.AskAsync("node", "drain", "beta")).Refused(6, "has damage");

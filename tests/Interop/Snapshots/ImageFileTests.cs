@@ -34,7 +34,7 @@ public sealed class ImageFileTests : IDisposable
     [InlineData("qed")]
     [InlineData("parallels")]
     public async Task EachFormatIsFoundAndRead(string format) =>
-        await AssertReadsAsync(_disk, await ConvertAsync("a, b: \u00e9.img", format));
+        await AssertReadsAsync(_disk, await ConvertAsync("a, b: \u00e9", format));
 
     [Theory]
     [InlineData("qcow2 -B disk.raw -F raw", "\"disk.raw\"")]
@@ -99,23 +99,25 @@ public sealed class ImageFileTests : IDisposable
     }
 
     [Theory]
-    [InlineData("qcow2", "base")]
-    [InlineData("vdi", "base")]
+    [InlineData("qcow2", "base.qcow2")]
+    [InlineData("vdi", "base.vdi")]
     [InlineData("qcow2 -o data_file=DIR/data", "data")]
-    [InlineData("vmdk -o subformat=monolithicFlat", "base-flat")]
-    [InlineData("vmdk -o subformat=twoGbMaxExtentSparse", "base-s001")]
+    [InlineData("vmdk -o subformat=monolithicFlat", "base-flat.vmdk")]
+    [InlineData("vmdk -o subformat=twoGbMaxExtentSparse", "base-s001.vmdk")]
     public async Task NoFileOfAChainMayBeCutOff(string format, string cut)
     {
         string bottom = await ConvertAsync("base", format.Replace("DIR", _directory.FullName));
         _ = await Tool.Run(
-            "qemu-img", "create", "-f", "qcow2", "-b", bottom, "-F", format.Split(' ')[0], PathOf("top"));
-        await AssertReadsAsync(_disk, PathOf("top"), mayFollow: true);
+            "qemu-img", "create", "-f", "qcow2", "-b", bottom, "-F", format.Split(' ')[0],
+            PathOf("top.qcow2"));
+        await AssertReadsAsync(_disk, PathOf("top.qcow2"), mayFollow: true);
         await using (FileStream file = File.OpenWrite(PathOf(cut)))
         {
             file.SetLength(file.Length / 2);
         }
 
-        Exception? refusal = await Record.ExceptionAsync(() => ReadAsync(PathOf("top"), mayFollow: true));
+        Exception? refusal =
+            await Record.ExceptionAsync(() => ReadAsync(PathOf("top.qcow2"), mayFollow: true));
         Assert.True(refusal is CommandException { Code: ExitCode.BadImage }, $"{refusal}");
     }
 
@@ -143,8 +145,9 @@ public sealed class ImageFileTests : IDisposable
         await File.WriteAllBytesAsync(PathOf("empty"), []);
         await RefusedAsync(PathOf("empty"), ExitCode.BadImage, "is empty");
         await File.WriteAllBytesAsync(
-            PathOf("like"), [(byte)'Q', (byte)'F', (byte)'I', 0xFB, .. new byte[4092]]);
-        await RefusedAsync(PathOf("like"), ExitCode.BadImage, "cannot be read as qcow2", "--format raw");
+            PathOf("like.qcow2"), [(byte)'Q', (byte)'F', (byte)'I', 0xFB, .. new byte[4092]]);
+        await RefusedAsync(
+            PathOf("like.qcow2"), ExitCode.BadImage, "cannot be read as qcow2", "--format raw");
         _ = await Tool.Run("gzip", "-1", PathOf("disk.raw"));
         await RefusedAsync(PathOf("disk.raw.gz"), ExitCode.BadImage, "gzip -dc");
     }
@@ -184,6 +187,12 @@ public sealed class ImageFileTests : IDisposable
 
     private async Task<string> ConvertAsync(string name, string format)
     {
+        name += format.Split(' ')[0] switch
+        {
+            "vpc" => ".vhd",
+            "parallels" => ".hds",
+            var driver => $".{driver}",
+        };
         _ = await Tool.Run(
             "qemu-img",
             ["convert", "-f", "raw", "-O", .. format.Split(' '), PathOf("disk.raw"), PathOf(name)]);

@@ -28,9 +28,10 @@ public sealed class AdminConsentTests
         // With --json a program reads the output, so there is no prompt either.
         run = await host.RunAsync(line + " --json", name);
         Assert.Equal(((int)ExitCode.Usage, ""), (run.Code, run.Output));
-        Assert.Empty(host.Operations.Calls);
+        IEnumerable<string> Changes() => host.Operations.Calls.Where(one => one != "snapshots web");
+        Assert.Empty(Changes());
         Assert.Equal(0, (await host.RunAsync(line + " --yes")).Code);
-        Assert.Equal(call, string.Join("; ", host.Operations.Calls));
+        Assert.Equal(call, string.Join("; ", Changes()));
     }
 
     [Theory]
@@ -47,9 +48,10 @@ public sealed class AdminConsentTests
                 $"that is not '{name}'; nothing was done", refused.Error, StringComparison.Ordinal);
         }
 
-        // The prompt of a deletion reads the volumes, to show what would be lost.
-        IEnumerable<string> Calls() => host.Operations.Calls
-            .Where(one => one != "volumes" || !line.StartsWith("volume delete", StringComparison.Ordinal));
+        // The prompt of a deletion reads the volumes and snapshots, to show what would be lost.
+        IEnumerable<string> Calls() => host.Operations.Calls.Where(one =>
+            one is not ("volumes" or "snapshots web") ||
+            !line.StartsWith("volume delete", StringComparison.Ordinal));
         Assert.Empty(Calls());
         Assert.Equal(0, (await host.RunAsync(line, name)).Code);
         Assert.Equal(call, string.Join("; ", Calls()));

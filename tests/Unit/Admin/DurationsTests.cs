@@ -17,7 +17,7 @@ public sealed class DurationsTests
     [InlineData("1 hour 30 min", 5400)]
     [InlineData("2 days", 172800)]
     [InlineData("2000ms", 2)]
-    [InlineData("6M", 360)]
+    [InlineData("1H30M", 5400)]
     public void DurationsAreRead(string text, long seconds)
     {
         Assert.True(Durations.TryParse(text, out long read));
@@ -44,6 +44,7 @@ public sealed class DurationsTests
     [InlineData("-1s")]
     [InlineData("1.5s")]
     [InlineData("1e3s")]
+    [InlineData("6M")]
     [InlineData("6mo")]
     [InlineData("1y")]
     [InlineData("1h30")]

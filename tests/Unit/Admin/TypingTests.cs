@@ -69,25 +69,25 @@ public sealed class TypingTests
     [Theory]
     [InlineData("token create --ttl 6M", true)]
     [InlineData("volume set web --scrub=90M", true)]
-    [InlineData("token create --ttl 6M --json", false)]
+    [InlineData("token create --ttl 6M --json", true)]
     [InlineData("token create --ttl 6m", false)]
     [InlineData("token create --ttl 1H30M", false)]
     [InlineData("volume set web --limit-bandwidth 6M", false)]
-    public async Task WhatLooksLikeMonthsGetsAWarning(string line, bool warns)
+    [InlineData("volume set web --limit-bandwidth 60Mb/s", true)]
+    public async Task AValueWithTwoReadingsIsRefused(string line, bool isRefused)
     {
         await using AdminHost host = await AdminHost.StartAsync();
         CommandResult run = await host.RunAsync(line);
-        Assert.Equal((0, warns), (run.Code, run.Error.Contains("not months", StringComparison.Ordinal)));
+        Assert.Equal(isRefused ? 2 : 0, run.Code);
+        Assert.Equal(isRefused, run.Error.Contains("can mean", StringComparison.Ordinal));
     }
 
     [Fact]
-    public void AVolumeFileGetsWarningsAndSuggestions()
+    public void AVolumeFileGetsReadingsAndSuggestions()
     {
-        var file = VolumeFile.Parse("f", "volumes:\n- name: db\n  scrub: 90M");
-        Assert.Equal(5400, file.Volumes[0].Settings.ScrubSeconds);
-        Assert.StartsWith("f:3: scrub: the M in '90M' means minutes", file.Describe(file.Warnings));
-        string refusal = Assert.Throws<CommandException>(
-            () => VolumeFile.Parse("f", "volumes: [{name: db, replcas: 3, failover: atuo}]")).Message;
+        string refusal = Assert.Throws<CommandException>(() => VolumeFile.Parse(
+            "f", "volumes: [{name: db, replcas: 3, failover: atuo, scrub: 9M}]")).Message;
+        Assert.Contains("scrub: the M in '9M' can mean minutes or months", refusal);
         Assert.Contains("did you mean 'replicas'?", refusal);
         Assert.Contains("did you mean 'auto'?", refusal);
     }
@@ -97,19 +97,19 @@ public sealed class TypingTests
     {
         NodeSettings read = Settings("""
             {"polling": false, "direct": true, "web": false, "nvme": "yes", "backlog": false,
-             "orphans": "1M", "rebuild": false, "silence": "2500ms"}
+             "orphans": "1m", "rebuild": false, "silence": "2500ms"}
             """);
         Assert.Equal((OnOff.Off, "On", 0L), (read.Polling, $"{read.Direct}", read.BacklogBytes));
         Assert.Equal((true, 4420), (read.Web is null, read.Nvme!.Port));
         Assert.Equal((0L, 2500), (read.Control.RebuildMs, read.Control.SilenceMs));
         Assert.Equal(TimeSpan.FromMinutes(1), read.OrphanLife);
-        Assert.StartsWith("orphans: the M in '1M' means minutes", Assert.Single(read.Warnings));
     }
 
     [Theory]
     [InlineData("""{"snapshot_room": "1G"}""", "did you mean 'snapshot-room'?")]
     [InlineData("""{"log": "jsno"}""", "did you mean 'json'?")]
     [InlineData("""{"rebuild": "nevr"}""", "did you mean 'never'?")]
+    [InlineData("""{"orphans": "1M"}""", "write m for minutes, or 30d for a month")]
     [InlineData("""{"drills": true}""", "is not off, volume or node")]
     public void AWrongSettingIsRefused(string json, string text) =>
         Assert.EndsWith(text, Assert.Throws<CommandException>(() => Settings(json)).Message);

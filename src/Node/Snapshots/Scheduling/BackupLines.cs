@@ -41,17 +41,19 @@ internal static class BackupLines
         .. Option("--check", schedule.Trial?.CheckProgram),
     ];
 
+    /// <summary>
+    /// What marks the backups of a schedule. It has the volume's ID, because an earlier volume, or one of
+    /// another cluster, may have the same name.
+    /// </summary>
+    public static string OwnerOf(string volumeId, string? schedule, BackupRetention? keep) =>
+        string.Join(' ', (keep?.Kinds() ?? []).Prepend($"{volumeId}/{schedule}"));
+
     // The volume's name is refused if the repository has backups of another volume with that name.
     private static string NewestOf(VolumeRecord volume) =>
         ScheduleRules.LastGoodOf(volume)?.Id ?? volume.Name;
 
-    // With the volume's ID, because an earlier volume, or one of another cluster, may have the same name.
-    private static string[] Owner(VolumeRecord volume)
-    {
-        BackupScheduleRecord schedule = volume.BackupSchedule!;
-        IEnumerable<string> kinds = schedule.Keep?.Kinds() ?? [];
-        return ["--schedule", string.Join(' ', kinds.Prepend($"{volume.Id}/{schedule.Name}"))];
-    }
+    private static string[] Owner(VolumeRecord volume) =>
+        ["--schedule", OwnerOf(volume.Id, volume.BackupSchedule!.Name, volume.BackupSchedule.Keep)];
 
     private static string[] Verb(string verb, string subject, BackupScheduleRecord schedule) =>
     [

@@ -1,0 +1,151 @@
+using Ublk.Backups;
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Snapshots.Scheduling;
+
+namespace Ublk.Cli.Snapshot;
+
+/// <summary>
+/// Finds the snapshots or backups that a schedule would delete at once, and that would otherwise stay. It
+/// asks the same rules as the scheduler, so it also finds what a schedule takes over from a cleared one.
+/// </summary>
+/// <param name="wanted">The schedule that is about to be set; without a name, its volume's own.</param>
+internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
+{
+    /// <exception cref="CommandException">Something would go, and the operator has not agreed.</exception>
+    public async Task ConfirmAsync()
+    {
+        if (session.Value(AdminVerb.Yes))
+        {
+            return;
+        }
+
+        VolumeView[] volumes =
+            [.. (await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended)).Where(IsCovered)];
+        string[] lost = wanted.Backups is { } backups
+            ? await BackupsAsync(backups, volumes) : await SnapshotsAsync(volumes);
+        if (lost.Length > 0)
+        {
+            string count = Phrase.Count(lost.Length, wanted.Backups is null ? "snapshot" : "backup");
+            session.Confirm(
+                $"this schedule will delete {count}: {Phrase.Some(lost)}",
+                wanted.Name is null ? "volume" : "schedule", wanted.Name ?? volumes[0].Name);
+        }
+    }
+
+    private static IEnumerable<RetentionRule> RulesOf(NamedSchedule schedule) =>
+        schedule.Snapshots is not { } counts ? [] :
+        new SnapshotScheduleRecord(counts.Hourly, counts.Daily, counts.Weekly)
+        {
+            Monthly = counts.Monthly ?? 0, Yearly = counts.Yearly ?? 0,
+        }.Rules(schedule.Name ?? "");
+
+    private static NamedSchedule[] SchedulesOf(VolumeView volume) =>
+    [
+        new() { Snapshots = volume.SnapshotSchedule, Backups = volume.BackupSchedule },
+        .. volume.Schedules ?? [],
+    ];
+
+    private bool IsCovered(VolumeView volume) =>
+        wanted.Volumes?.Contains(volume.Name, StringComparer.Ordinal) == true ||
+        (wanted.Selector is { } selector && LabelSelector.Matches(selector, volume.Labels));
+
+    // The daemon's clock may be ahead of this host's.
+    private DateTimeOffset NowAfter(IEnumerable<DateTimeOffset> moments) =>
+        moments.Append(session.Context.Time.GetUtcNow()).Max();
+
+    private async Task<string[]> SnapshotsAsync(VolumeView[] volumes)
+    {
+        ILookup<string, SnapshotView> all =
+            (await session.Cluster.CallAsync(SnapshotApi.Snapshots, session.Ended)).Snapshots
+            .ToLookup(one => one.Volume, StringComparer.Ordinal);
+        return [.. volumes.SelectMany(volume => SnapshotsOf(volume, all[volume.Name]))];
+    }
+
+    private IEnumerable<string> SnapshotsOf(VolumeView volume, IEnumerable<SnapshotView> snapshots)
+    {
+        ScheduledSnapshot[] known =
+        [
+            .. snapshots.Where(one => one.IsScheduled).Select(one => ScheduledSnapshot.Named(
+                one.Name, [.. one.Rules?.Select(by => new RetentionRule(by.Schedule, by.Period, 0)) ?? []]))
+                .OfType<ScheduledSnapshot>(),
+        ];
+        DateTimeOffset now = NowAfter(known.Select(one => one.At));
+        IEnumerable<string> ExpiredBy(IEnumerable<NamedSchedule> schedules) =>
+            new SnapshotTimetable([.. schedules.SelectMany(RulesOf)], known, now).ExpiredByNextRound()
+                .Select(one => $"{volume.Name}@{one.Name}");
+
+        NamedSchedule[] before = SchedulesOf(volume);
+        return ExpiredBy(before.Where(one => one.Name != wanted.Name).Append(wanted))
+            .Except(ExpiredBy(before), StringComparer.Ordinal);
+    }
+
+    private async Task<string[]> BackupsAsync(BackupScheduleSettings schedule, VolumeView[] volumes)
+    {
+        BackupScheduleSettings? FormerOf(VolumeView volume) => SchedulesOf(volume).FirstOrDefault(
+            one => one.Name == wanted.Name && one.Backups?.Repository == schedule.Repository)?.Backups;
+
+        BackupRetention? keep = SnapshotRules.RetentionOf(schedule);
+        VolumeView[] changed = Array.FindAll(
+            volumes, one => FormerOf(one) is not { } former || SnapshotRules.RetentionOf(former) != keep);
+        if (keep is null || changed is [])
+        {
+            return [];
+        }
+
+        Dictionary<string, Manifest> heads = await HeadsAsync(schedule);
+        return
+        [
+            .. changed.GroupBy(FormerOf).SelectMany(alike => ExpiredBy(schedule, alike, heads)
+                .Except(ExpiredBy(alike.Key, alike, heads), StringComparer.Ordinal))
+                .Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal),
+        ];
+    }
+
+    // Without the manifests that cannot be read: a prune deletes none of those.
+    private async Task<Dictionary<string, Manifest>> HeadsAsync(BackupScheduleSettings schedule)
+    {
+        using BackupRepository repository = await BackupRepository.OpenAsync(
+            ObjectStores.Open(schedule.Repository, schedule.CredentialsFile, session.Context.Time),
+            session.Ended);
+        HashSet<string> spared = await repository.ProtectedAsync(session.Ended);
+        Dictionary<string, Manifest> heads = new(StringComparer.Ordinal);
+        await foreach ((string name, Manifest? head) in
+            repository.ReadHeadsAsync(await repository.BackupsAsync(session.Ended), session.Ended))
+        {
+            // Retention neither counts nor deletes a group that has a protected member.
+            if (head?.Id == name && !head.Source.Members.Append(name).Any(spared.Contains))
+            {
+                heads[name] = head;
+            }
+        }
+
+        return heads;
+    }
+
+    private IEnumerable<string> ExpiredBy(
+        BackupScheduleSettings? schedule, IEnumerable<VolumeView> volumes, Dictionary<string, Manifest> heads)
+    {
+        if (schedule is null || SnapshotRules.RetentionOf(schedule) is not { } keep)
+        {
+            return [];
+        }
+
+        var retention = new Retention(
+            keep.Last, keep.Daily, keep.Weekly, keep.Monthly, keep.Hourly, keep.Yearly)
+        {
+            Interval = (schedule.Every ?? Period.Day).Length(),
+        };
+        var request = new PruneRequest(Volume: null, retention, Delete: [], TakesUnfinished: false)
+        {
+            Owners = [.. volumes.Select(
+                one => BackupOwner.Parse(BackupLines.OwnerOf(one.Id, wanted.Name, keep))!)],
+        };
+        DateTimeOffset now = NowAfter(heads.Keys.Select(BackupNames.TimeOf).OfType<DateTimeOffset>());
+        var expiry =
+            new Expiry(request, [.. heads.Keys], heads, new HashSet<string>(StringComparer.Ordinal), now);
+        return heads.Keys.Except(expiry.Kept(damaged: [], countsNext: true), StringComparer.Ordinal);
+    }
+}
