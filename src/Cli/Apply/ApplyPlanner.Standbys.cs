@@ -11,15 +11,9 @@ internal sealed partial class ApplyPlanner
     {
         if (_found is null)
         {
-            string? access = null;
             Refuse(Key.Standby, wanted.Access is { } from
-                ? StandbyFields.ProblemOf(() => access = StandbyOptions.AccessOf(from))
+                ? StandbyFields.ProblemOf(() => StandbyOptions.AccessOf(from))
                 : $"it does not exist; to create it, add '{StandbyOptions.From}'");
-            if (access is not null && StandbyOptions.WarningOf(access) is { } warning)
-            {
-                _notes.Add(warning);
-            }
-
             Refuse(Key.Replicas, wanted.Replicas > DataNodes ? TooFewNodes(wanted.Replicas) : null);
             Add(StepKind.CreateStandby,
                 $"create standby {string.Join(',', wanted.Volumes)}, which follows {wanted.Access}");

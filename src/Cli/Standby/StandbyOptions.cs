@@ -2,9 +2,7 @@ using System.CommandLine;
 using Ublk.Cli.Access;
 using Ublk.Cli.Volume;
 using Ublk.Common;
-using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
-using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Cli.Standby;
 
@@ -59,19 +57,8 @@ internal sealed class StandbyOptions
         text.Trim().Equals("none", StringComparison.OrdinalIgnoreCase) ? 0 : VolumeSetting.BandwidthOf(text);
 
     /// <summary>The text of the access file that a name or a path means.</summary>
-    public static string AccessOf(string from) => AccessFiles.Read(AccessFiles.Find(from)).Text();
-
-    /// <summary>What to say about an access that may do more than a standby needs; otherwise null.</summary>
-    /// <param name="access">The text of its file.</param>
-    public static string? WarningOf(string access)
-    {
-        AccessFile file = AccessFile.Parse(access, "the standby's access");
-        return file.Role != ValueWords.Of(AccessRole.Administer) ? null
-            : $"access {file.Name} may delete everything in the source cluster, and a standby stores its " +
-                "key in this cluster. Make another there with " +
-                "'qublk access create NAME --role standby --volumes VOLUME', use it here with " +
-                "'qublk standby set VOLUME --from ACCESS', and then revoke the first";
-    }
+    public static string AccessOf(string from) =>
+        StandbySettings.CheckedAccess(AccessFiles.Read(AccessFiles.Find(from)).Text());
 
     /// <summary>How a standby differs from the settings that are given.</summary>
     public static IEnumerable<Difference> DifferencesOf(StandbySettings wanted, StandbyView now) =>
@@ -99,20 +86,11 @@ internal sealed class StandbyOptions
     }
 
     /// <summary>Adds the settings of a command line to a request.</summary>
-    public T Given<T>(AdminSession session, T request) where T : StandbySettings
+    public T Given<T>(AdminSession session, T request) where T : StandbySettings => request with
     {
-        string? access = session.Value(_from) is { } from ? AccessOf(from) : null;
-        if (access is not null && !session.Output.IsJson && WarningOf(access) is { } warning)
-        {
-            session.Output.Remark($"warning: {warning}");
-        }
-
-        return request with
-        {
-            Access = access,
-            EverySeconds = session.Value(_every) is > 0 and long seconds ? seconds : null,
-            Keep = session.Value(_keep), KeepHourly = session.Value(_keepHourly),
-            LimitBytesPerSecond = session.Value(_limit),
-        };
-    }
+        Access = session.Value(_from) is { } from ? AccessOf(from) : null,
+        EverySeconds = session.Value(_every) is > 0 and long seconds ? seconds : null,
+        Keep = session.Value(_keep), KeepHourly = session.Value(_keepHourly),
+        LimitBytesPerSecond = session.Value(_limit),
+    };
 }

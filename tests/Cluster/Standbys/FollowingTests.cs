@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
@@ -41,16 +42,20 @@ public sealed class FollowingTests
     });
 
     [Fact]
-    public Task AnAdministratorsAccessGetsAWarning() => SmallSites.RunAsync(async (a, b) =>
+    public Task AnAdministratorsAccessIsRefused() => SmallSites.RunAsync(async (a, b) =>
     {
-        const string Warning = "may delete everything";
+        const string Problem = "may delete everything";
         _ = await a.CreateFullAsync("db", 1, seed: 1);
         string all = Path.Combine(a.Run, "all.json"), least = await TwoSites.AccessAsync(a, "least", "db");
         await a.DoAsync("access", "create", "all", "--role", "administer", "--output", all);
-        Assert.Contains(Warning, (await b.DoAsync("standby", "create", "db", "--from", all)).Error);
-        Assert.Equal("", (await b.DoAsync("standby", "set", "db", "--from", least)).Error);
-        string file = $"volumes: [{{name: copy, standby: {{from: {all}, source: [db]}}}}]";
-        Assert.Contains(Warning, (await b.TypeAsync("apply - --yes", file)).Done().Text);
+        (await b.AskAsync("standby", "create", "db", "--from", all)).Refused(2, Problem, "--role standby");
+        string file = $"volumes: [{{name: db, standby: {{from: {all}}}}}]";
+        (await b.TypeAsync("apply - --yes", file)).Refused(2, Problem);
+        Assert.Null(await b.VolumeAsync("db"));
+
+        await b.DoAsync("standby", "create", "db", "--from", least);
+        var settings = new JsonObject { ["access"] = await File.ReadAllTextAsync(all) };
+        Assert.Equal((400, "invalid"), await b.RefusalOfAsync("PATCH", "standbys/db", $"{settings}"));
     });
 
     [Fact]
