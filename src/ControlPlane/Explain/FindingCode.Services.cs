@@ -4,7 +4,7 @@ namespace Ublk.ControlPlane.Explain;
 internal static partial class FindingCode
 {
     /// <summary>The volume is served, but its start hook has failed. Its users may not run.</summary>
-    /// <remarks>Remove the cause, which the finding quotes. The node repeats the hook by itself.</remarks>
+    /// <remarks>Remove the cause, which the node's log shows. The node repeats the hook by itself.</remarks>
     public const string HookFailed = "hook-failed";
 
     /// <summary>The service runs, and passes its check.</summary>

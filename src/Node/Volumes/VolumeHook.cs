@@ -92,9 +92,13 @@ internal sealed class VolumeHook(
                 0 => $"has ended after {time.GetElapsedTime(start).TotalSeconds:F1} s",
                 _ => $"has failed with exit code {code}",
             };
-            log.Tell(
-                events, volume, code == 0 ? EventKinds.Hook : EventKinds.HookFailed, $"{what} {end}{said}");
-            return code == 0 ? null : $"{what} {end}{said}";
+
+            // The output may hold a secret. Events and problems reach webhooks and the status page.
+            EventKind kind = code == 0 ? EventKinds.Hook : EventKinds.HookFailed;
+            string text = $"{what} {end}{(said == "" ? "" : "; its output is in its node's log")}";
+            events.Add(kind, volume, text);
+            VolumeLog.Said(log, kind.LogLevel, volume, kind.Name, $"{what} {end}{said}");
+            return code == 0 ? null : text;
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null ||
             failure is System.ComponentModel.Win32Exception)

@@ -48,7 +48,7 @@ public sealed partial class SupportTests : IDisposable
             Assert.Contains("\"volume\": \"db\"", files["counters.json"]);
             Assert.Contains("\"verdict\": \"pass\"", files["drills.json"]);
             Assert.Contains("\"node\":\"gamma\"", files["events.jsonl"]);
-            Assert.Contains("hidden output", files["events.jsonl"]);
+            Assert.Contains("its output is in", files["events.jsonl"]);
             Assert.Contains("is ready", files["journal.txt"]);
             Assert.Contains(await File.ReadAllTextAsync("/proc/version"), files["host.txt"]);
 

@@ -1,5 +1,6 @@
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
+using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Services;
@@ -10,6 +11,7 @@ public sealed class HookTests
     private const string Hook = """
         echo "$1 $2" >>"$0.said"
         while [ -e "$0.hang-$1-$2" ]; do sleep 0.1; done
+        echo 'the password is planted'
         [ ! -e "$0.fail-$1" ]
         """;
 
@@ -24,6 +26,22 @@ public sealed class HookTests
         File.Delete(failing);
         await TestCluster.UntilVolumeAsync(
             alpha, "db", one => one.GetProperty("health").GetString() == "healthy", "is healthy");
+    });
+
+    [Fact]
+    public Task ItsOutputReachesOnlyTheLog() => RunAsync(async cluster =>
+    {
+        TestNode alpha = cluster.Alpha;
+        _ = (Touch(alpha, "fail-start"), Touch(alpha, "fail-stop"));
+        await AttachAsync(alpha, "db");
+        _ = await alpha.FindingAsync("db", "hook-failed");
+        await alpha.UntilLoggedAsync("exit code 1: the password is planted");
+        foreach (string command in (string[])["volume explain db", "volume detach db", "events --since 1h"])
+        {
+            string text = (await alpha.AskAsync(command.Split(' '))).Text;
+            Assert.Contains("its output is in its node's log", text);
+            Assert.DoesNotContain("planted", text);
+        }
     });
 
     [Fact]

@@ -69,7 +69,7 @@ public sealed class SnapshotTests
         hook.Forget();
         hook.At("freeze", "echo not mounted; exit 3");
         await alpha.TakeAsync(Of("db") with { Freeze = true })
-            .IsRefusedAsync(ExitCode.Failure, "was not frozen", "exit code 3: not mounted");
+            .IsRefusedAsync(ExitCode.Failure, "was not frozen", "exit code 3; its output is in");
         Assert.Equal("freeze db, thaw db", hook.Calls);
 
         long[] before = load.Counts;
