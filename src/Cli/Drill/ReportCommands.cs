@@ -61,7 +61,8 @@ internal static class ReportCommands
         };
         var authority = new Option<string?>("--authority")
         {
-            Description = "The cluster's authority.pem, from a source that you trust", HelpName = "FILE",
+            Description = "The cluster's authority.pem, from a source that you trust; reports need it",
+            HelpName = "FILE",
         };
         return new Verb("verify", "Check the signatures and files of reports",
             "The command needs no daemon. The exit code is 7 if anything was changed.",

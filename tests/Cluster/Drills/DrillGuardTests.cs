@@ -88,7 +88,9 @@ public sealed class DrillGuardTests
         (await cluster.AskAsync("fence")).Refused(6, "qublk drill clean");
         await cluster.Gamma.DoAsync("drill", "report", "--to", cluster.Gamma.Run);
         string copy = Path.Combine(cluster.Gamma.Run, drill);
-        Assert.Contains("FAIL", (await cluster.Gamma.DoAsync("drill", "verify", copy)).Output);
+        (await cluster.Gamma.AskAsync("drill", "verify", copy)).Refused(2, "--authority");
+        Assert.Contains("FAIL", (await cluster.Gamma.DoAsync(
+            "drill", "verify", copy, "--authority", $"{cluster.Gamma.Data}/authority.pem")).Output);
         Assert.Contains("recovery", (await cluster.Gamma.DoAsync("drill", "compare", drill, copy)).Output);
         await cluster.Gamma.DoAsync("drill", "clean");
         await cluster.UntilReadyAsync();

@@ -116,7 +116,7 @@ public sealed class SiteManualTests
             await b.AskAsync("drill", "run", "site", "--volume", "db", "--check", "false", "--json");
         Assert.Equal(10, failed.Code);
         Assert.True(failed.Json.GetProperty("point").GetProperty("serveSeconds").GetDouble() > 0);
-        await b.DoAsync("drill", "verify", Path.Combine(b.Data, "drills"));
+        await b.DoAsync("drill", "verify", $"{b.Data}/drills", "--authority", $"{b.Data}/authority.pem");
         Assert.Equal(1, (await b.StatusAsync()).GetProperty("volumes").GetArrayLength());
         await b.TellsAsync("db", "standby");
     }

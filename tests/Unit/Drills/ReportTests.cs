@@ -34,18 +34,18 @@ public sealed class ReportTests : IDisposable
     public void AnyChangedOrMissingFileIsRefused()
     {
         string directory = Save(report => report);
-        Assert.Empty(ReportVerifier.Verify(directory, null).Problems);
+        Assert.Empty(Verify(directory).Problems);
         foreach (string path in ReportStore.FileNames.Select(name => Path.Combine(directory, name)))
         {
             byte[] bytes = File.ReadAllBytes(path);
             for (int at = 0; at < bytes.Length; at += 1 + (bytes.Length / 60))
             {
                 File.WriteAllBytes(path, [.. bytes[..at], (byte)(bytes[at] ^ 1), .. bytes[(at + 1)..]]);
-                Assert.False(ReportVerifier.Verify(directory, null).IsValid, $"{path} at {at}");
+                Assert.False(Verify(directory).IsValid, $"{path} at {at}");
             }
 
             File.Delete(path);
-            Assert.Contains("is missing", Assert.Single(ReportVerifier.Verify(directory, null).Problems));
+            Assert.Contains("is missing", Assert.Single(Verify(directory).Problems));
             File.WriteAllBytes(path, bytes);
         }
     }
@@ -54,11 +54,11 @@ public sealed class ReportTests : IDisposable
     public void AReportThatIsTakenOutOfASeriesIsMissed()
     {
         string[] series = [Save(one => one), Save(one => one)];
-        Assert.Equal(2, ReportVerifier.Verify(_temp.Root, null).Checked.Count);
+        Assert.Equal(2, Verify(_temp.Root).Checked.Count);
         Directory.Delete(series[1], recursive: true);
         _ = Save(one => one);
         Assert.Contains(
-            "before this one is missing", Assert.Single(ReportVerifier.Verify(_temp.Root, null).Problems));
+            "before this one is missing", Assert.Single(Verify(_temp.Root).Problems));
     }
 
     [Fact]
@@ -71,16 +71,13 @@ public sealed class ReportTests : IDisposable
         File.WriteAllText(file, other.CertificatePem);
         Assert.Contains("authority", Assert.Single(ReportVerifier.Verify(directory, file).Problems));
         Assert.Contains("not valid when", Assert.Single(
-            ReportVerifier.Verify(Save(report => report with { EndedAt = s_then.AddYears(1) }), null)
-                .Problems));
+            Verify(Save(report => report with { EndedAt = s_then.AddYears(1) })).Problems));
     }
 
     [Fact]
     public void EventsMustEndAtTheHeadThatTheReportNames() =>
         Assert.Contains("audit log of node a", Assert.Single(
-        ReportVerifier.Verify(
-            Save(report => report with { Nodes = [new("a", "", 0, AuditChain.Start)] }), null)
-            .Problems));
+            Verify(Save(report => report with { Nodes = [new("a", "", 0, AuditChain.Start)] })).Problems));
 
     [Fact]
     public void ANullInAListIsNoReport() => Assert.Equal(ExitCode.BadImage, Assert.Throws<CommandException>(
@@ -91,7 +88,7 @@ public sealed class ReportTests : IDisposable
     [Fact]
     public void AnEmptyDirectoryIsNotValid() => Assert.Equal(
         ExitCode.NotFound,
-        Assert.Throws<CommandException>(() => ReportVerifier.Verify(_temp.Root, null)).Code);
+        Assert.Throws<CommandException>(() => Verify(_temp.Root)).Code);
 
     [Fact]
     public void ThePageLoadsNothingAndShowsTextAsText()
@@ -115,6 +112,12 @@ public sealed class ReportTests : IDisposable
 
     private static ClusterAuthority NewAuthority() =>
         ClusterAuthority.Create(new ClusterId(1), new FakeTimeProvider(s_then));
+
+    private Verification Verify(string directory)
+    {
+        File.WriteAllText(_temp.File("own.pem"), _authority.CertificatePem);
+        return ReportVerifier.Verify(directory, _temp.File("own.pem"));
+    }
 
     private string Save(Func<DrillReport, DrillReport> change)
     {

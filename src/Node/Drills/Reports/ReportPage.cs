@@ -58,7 +58,7 @@ internal static class ReportPage
                 node => (string[])[node.Name, node.Version, $"{node.ClockUncertaintyMs} ms",
                     node.Audit is { } head ? $"{head.Seq}, SHA-256 {head.Sha256}" : "unknown"]))}
             </main><footer>The signed report.json holds the hash of this page. To check both:
-            <code>qublk drill verify DIRECTORY</code></footer></body></html>
+            <code>qublk drill verify DIRECTORY --authority authority.pem</code></footer></body></html>
 
             """;
     }

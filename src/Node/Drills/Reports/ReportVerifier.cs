@@ -16,8 +16,8 @@ internal sealed record Verification(IReadOnlyList<string> Checked, IReadOnlyList
 }
 
 /// <summary>Checks reports and audit logs from their files alone.</summary>
-/// <param name="trusted">SHA-256 of the keys of the trusted authorities; null trusts a report's own.</param>
-internal sealed class ReportVerifier(IReadOnlyList<string>? trusted)
+/// <param name="trusted">SHA-256 of the keys of the trusted authorities.</param>
+internal sealed class ReportVerifier(IReadOnlyList<string> trusted)
 {
     private readonly List<string> _checked = [];
     private readonly List<string> _problems = [];
@@ -27,18 +27,25 @@ internal sealed class ReportVerifier(IReadOnlyList<string>? trusted)
 
     /// <summary>Checks a report, a directory of reports, or an audit log.</summary>
     /// <param name="authority">
-    /// A file with the certificates that must have issued the signer's; or null.
+    /// A file with the certificates that must have issued the signer's; an audit log needs none.
     /// </param>
     /// <exception cref="CommandException">
-    /// There is nothing to check, or the file has no certificate.
+    /// There is nothing to check, or no certificate to check a report with.
     /// </exception>
     public static Verification Verify(string directory, string? authority)
     {
         directory = File.Exists(directory) ? Path.GetDirectoryName(Path.GetFullPath(directory))! : directory;
-        var verifier = new ReportVerifier(authority is null ? null : KeysIn(authority));
+        var verifier = new ReportVerifier(authority is null ? [] : KeysIn(authority));
         var store = new ReportStore(directory);
         string[] reports = ReportStore.FileNames.Any(name => File.Exists(Path.Combine(directory, name)))
             ? [directory] : [.. store.Ids.Select(store.PathOf)];
+        if (reports.Length > 0 && authority is null)
+        {
+            throw new CommandException(ExitCode.Usage,
+                "anybody can sign a report, so it is checked against the cluster's authority",
+                "give authority.pem from a node's data directory with --authority");
+        }
+
         Array.ForEach(reports, verifier.CheckReport);
         if (reports.Length == 0)
         {
@@ -149,9 +156,7 @@ internal sealed class ReportVerifier(IReadOnlyList<string>? trusted)
         using ECDsa? key = certificate.GetECDsaPublicKey();
         Need(key?.VerifyData(json, signature, HashAlgorithmName.SHA256, DSASignatureFormat.Rfc3279DerSequence)
             == true, $"the signature does not match {ReportStore.Json}");
-        X509Certificate2Collection authorities = trusted is null
-            ? AuthorityLine.CertificatesIn(report.Authority ?? "")
-            : [.. AuthorityLine.TrustedIn(report.Authority ?? "", trusted)];
+        X509Certificate2Collection authorities = [.. AuthorityLine.TrustedIn(report.Authority ?? "", trusted)];
         Need(AuthorityLine.IsIssuedBy(certificate, authorities, []),
             "the signer's certificate is not from the cluster's authority");
 
@@ -160,7 +165,6 @@ internal sealed class ReportVerifier(IReadOnlyList<string>? trusted)
         Need(ended >= certificate.NotBefore && ended <= certificate.NotAfter,
             "the signer's certificate was not valid when the drill ended");
         return $"signed by {certificate.GetNameInfo(X509NameType.SimpleName, forIssuer: false)} " +
-            $"({report.Coordinator})" +
-            (trusted is null ? ", according to the report itself; to check that, give --authority" : "");
+            $"({report.Coordinator})";
     }
 }
