@@ -121,7 +121,20 @@ fi
 
 manifest=$here/backups/$1 key=${3:-}
 case $2 in /*) image=$2 ;; *) image=./$2 ;; esac
-for newest in "$manifest"/*Z; do [ ! -f "$newest" ] || manifest=$newest; done
+origin=''
+for newest in "$manifest"/*Z; do
+    [ -f "$newest" ] || continue
+    # A mark is the volume's ID and 48 more digits.
+    while read -r word value; do
+        if [ "$word" != mark ] || [ ${#value} -ne 80 ]; then continue; fi
+        value=$(printf %.32s "$value")
+        [ "${origin:-$value}" = "$value" ] ||
+            fail "several volumes have had the name $1; give a full name from this list: sh $0"
+        origin=$value
+        break
+    done <"$newest"
+    manifest=$newest
+done
 [ -f "$manifest" ] || fail "there is no backup $1; to list them: sh $0"
 if [ -e "$image" ] || [ -L "$image" ]; then fail "$image exists; name a new file"; fi
 if [ -f "$here/naming-key.age" ] || [ -f "$here/spare/naming-key.age" ]; then

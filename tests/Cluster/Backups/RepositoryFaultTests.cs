@@ -42,6 +42,11 @@ public sealed class RepositoryFaultTests
             Assert.Contains("2 volumes have had the name db", (await repository.AskAsync("list")).Output);
             (await repository.AskAsync("restore", "db", $"{repository.Restored}2"))
                 .Refused(Usage, third, other);
+            (await Qublk.ProgramAsync(
+                new Dictionary<string, string>(StringComparer.Ordinal),
+                "sh", $"{repository.Root}/restore.sh", "db", $"{repository.Restored}2"))
+                .Refused(1, "several volumes have had the name db");
+            Assert.False(File.Exists($"{repository.Restored}2"));
             await repository.HoldsAsync(third, bytes);
             await repository.HoldsAsync(other, otherBytes);
         });
