@@ -36,6 +36,7 @@ internal sealed class NamingKey
         List<NamingKey> keys = AgeKeyText.ReadFile(path, line => Parse(line) ?? throw new AgeException(
             AgeKeyText.IsSecret(line) ? "this is the restore key, not the naming key"
                 : $"this is not a naming key, which is '{Prefix}' and 64 hexadecimal digits"));
+        PrivateFile.CloseToOthers(path);
         return keys.TrueForAll(key => key.Bytes.SequenceEqual(keys[0].Bytes)) ? keys[0]
             : throw new AgeException($"{path} holds several naming keys; keep each in a file of its own");
     }

@@ -59,8 +59,7 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
         // Refuses what is mounted or served, and what is neither a file nor a block device.
         using BlockImage? old = exists ? BlockImage.Open(path, readOnly: false, DirectMode.Off) : null;
 
-        // If it is a replica's image, its new contents must not look corrupt.
-        ChecksumFile.Remove(path);
+        ReplicaFormat.RequireNoReplica(path, "restore to a new file");
         if (old is { IsBlockDevice: true })
         {
             await ToDeviceAsync(old, ended);

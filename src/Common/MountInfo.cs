@@ -15,6 +15,12 @@ internal sealed partial record MountInfo(
     /// <summary>What is mounted, such as the path of a device.</summary>
     public string Source { get; private init; } = "";
 
+    /// <summary>
+    /// Names the space that it takes from. All subvolumes of a btrfs and all datasets of a ZFS pool share
+    /// theirs, although stat(2) gives each a device of its own.
+    /// </summary>
+    public string Pool => Type == "zfs" ? $"zfs {Source.Split('/')[0]}" : Device;
+
     // File.ReadLines would also split at a carriage return, which the kernel does not escape.
     public static IEnumerable<MountInfo> All() => File.ReadAllText("/proc/self/mountinfo")
         .Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(Parse);

@@ -120,19 +120,19 @@ internal sealed class LocalBacking
     {
         try
         {
+            if (!options.ReadOnly && options.TakenOverId is null)
+            {
+                ReplicaFormat.RequireNoReplica(options.Image, "add --read-only, or serve a copy of it");
+            }
+
             // The format first: a compressed file has an odd size too, and extending it does not help.
             if (!options.IsRaw && options.TakenOverId is null)
             {
-                RawImages.RequireForServing(image);
+                RawImages.Require(image);
             }
 
             BlockLimits limits = ImageTarget.LimitsOf(image, options.BlockBytes, requests);
             RawImages.Remember(image);
-            if (!options.ReadOnly)
-            {
-                ChecksumFile.Remove(options.Image);
-            }
-
             return await loop.InvokeAsync(() => ImageTarget.Create(image, limits, loop));
         }
         catch

@@ -32,21 +32,6 @@ internal static class RawImages
         }
     }
 
-    /// <summary>Examines an image that is about to be served alone.</summary>
-    public static void RequireForServing(BlockImage image)
-    {
-        if (!image.IsBlockDevice)
-        {
-            Require(image);
-        }
-        else if (FormatOf(image) is { } format)
-        {
-            // A device takes no mark, so nothing tells whether its own client wrote the signature.
-            Output.Note($"qublk: {image.Path} seems to be {format.Description}, but is served as a raw " +
-                $"disk. Give --format raw if that is right; otherwise {format.RemedyFor(image.Path)}");
-        }
-    }
-
     /// <summary>Examines the images of a mirror, if none of them is a replica.</summary>
     public static void RequireForMirror(IReadOnlyList<string> images)
     {

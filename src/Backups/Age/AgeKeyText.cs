@@ -1,3 +1,5 @@
+using Ublk.Common;
+
 namespace Ublk.Backups.Age;
 
 /// <summary>Keys as people type and save them. No message repeats the text, as it may be a secret.</summary>
@@ -34,6 +36,7 @@ internal static class AgeKeyText
         // "age-keygen > FILE 2>&1" puts the public key beside the secret one.
         if (lines.Exists(line => IsSecret(line.Text)))
         {
+            PrivateFile.CloseToOthers(path);
             _ = lines.RemoveAll(line => Begins(line.Text, Label));
         }
 

@@ -68,7 +68,9 @@ internal sealed class S3Credentials
     {
         try
         {
-            return new S3Credentials(path, SecretFile.ReadLines(path));
+            var credentials = new S3Credentials(path, SecretFile.ReadLines(path));
+            PrivateFile.CloseToOthers(path);
+            return credentials;
         }
         catch (IOException e)
         {

@@ -81,7 +81,9 @@ internal static class AccessFiles
         }
 
         using var reader = new StreamReader(path);
-        return Read(reader, path);
+        AccessFile file = Read(reader, path);
+        PrivateFile.CloseToOthers(path);
+        return file;
     }
 
     /// <exception cref="CommandException">It is not usable.</exception>

@@ -80,12 +80,6 @@ internal static class DiskAddCommand
             disk = await setup.AddAsync(session, request, before, AskDaemonAsync);
         }
 
-        if (DiskCommands.IsInMemory(disk))
-        {
-            session.Output.Remark($"warning: {disk.Title()} is in memory, so a reboot loses its replicas. " +
-                $"Unless this is a test, remove it: qublk disk remove {disk.Name} --node {disk.Node}");
-        }
-
         FullCopyNotice.Tell(session.Output, [disk]);
         string text = $"node {disk.Node} stores replicas on disk {disk.Name} at {disk.Path}" +
             (disk.Class is null ? "" : $", of class {disk.Class}") +

@@ -26,7 +26,7 @@ internal sealed class DiskCommands(CompletionNames names)
             _ => "unknown",
         } + (disk.IsDraining ? ", draining" : "") + (IsInMemory(disk) ? ", in memory" : "");
 
-    public static bool IsInMemory(DiskView disk) =>
+    private static bool IsInMemory(DiskView disk) =>
         disk.Findings?.Contains(DiskProbe.InMemory, StringComparison.Ordinal) == true;
 
     /// <summary>Begins a drain, and follows it.</summary>

@@ -278,6 +278,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
             await CopyAsync(_ => { });
         }
 
+        (image as RawImage)?.RequireUnchanged();
         return await session.Cluster.CallAsync(DataApi.EndFill.For(Name, id), session.Ended);
     }
 

@@ -1,5 +1,6 @@
 using Microsoft.Win32.SafeHandles;
 using Ublk.Cli.Snapshot;
+using Ublk.Common;
 using Ublk.Replication.Snapshots;
 using Ublk.Uring;
 
@@ -10,12 +11,14 @@ internal sealed class RawImage : IFrozenImage
 {
     private readonly BlockImage _image;
     private readonly SafeFileHandle _file;
+    private readonly DateTime _writtenAt;
 
     /// <summary>Opens it, with a lock that keeps qublk's servers away.</summary>
     public RawImage(string path)
     {
         _image = BlockImage.Open(path, readOnly: true, DirectMode.Off, isShared: true);
         _file = File.OpenHandle(path);
+        _writtenAt = File.GetLastWriteTimeUtc(_file);
     }
 
     public long SizeBytes => ImagePieces.RoundUp(_image.SizeBytes, BlockBytes);
@@ -23,6 +26,17 @@ internal sealed class RawImage : IFrozenImage
     public int BlockBytes => ImageFiles.SectorBytes;
 
     public ChangeMark Mark => default;
+
+    /// <summary>Refuses a file that was written since it was opened: a copy mixes moments.</summary>
+    public void RequireUnchanged()
+    {
+        // A device is opened exclusively instead, and udev changes the time of its node.
+        if (!_image.IsBlockDevice && File.GetLastWriteTimeUtc(_file) != _writtenAt)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"{_image.Path} was written while it was copied", "stop what uses it, and try again");
+        }
+    }
 
     public async ValueTask ReadAsync(
         long offsetBytes, Memory<byte> buffer, CancellationToken cancellationToken)

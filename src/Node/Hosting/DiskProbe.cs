@@ -81,8 +81,11 @@ internal static class DiskProbe
     public static string Summary(IEnumerable<CheckReport> checks) =>
         string.Join("; ", checks.Select(check => $"{check.Name}: {check.Detail}"));
 
+    public static bool IsInMemory(DriveInfo drive) =>
+        s_forgetful.Contains(drive.DriveFormat, StringComparer.Ordinal);
+
     private static CheckReport FileSystem(DriveInfo drive) =>
-        s_forgetful.Contains(drive.DriveFormat, StringComparer.Ordinal)
+        IsInMemory(drive)
             ? new(Filesystem, CheckReport.Failed,
                 $"{drive.DriveFormat}: {InMemory}",
                 "choose a directory on a disk")

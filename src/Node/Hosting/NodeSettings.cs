@@ -223,7 +223,7 @@ internal sealed record NodeSettings
         string path = Path.GetFullPath(file ?? DefaultConfiguration);
         try
         {
-            RefuseUnknown(path);
+            CheckFile(path);
             return new ConfigurationBuilder()
                 .AddJsonFile(path, optional: true, reloadOnChange: false)
                 .AddEnvironmentVariables(Prefix)
@@ -293,6 +293,9 @@ internal sealed record NodeSettings
     private const long MinWindowBytes = 8L << 20;
     private const long MaxWindowBytes = 1L << 30;
 
+    /// <summary>The names of all settings.</summary>
+    public static IReadOnlyList<string> Names => s_names;
+
     private static readonly string[] s_names =
         [
             "data", "run", "listen", "window", "direct", "loops", "processor", "log", "hook", "silence",
@@ -308,10 +311,17 @@ internal sealed record NodeSettings
         Environment.GetEnvironmentVariable("JOURNAL_STREAM") is { Length: > 0 } ? LogFormat.Journal
         : LogFormat.Text;
 
-    private static void RefuseUnknown(string path)
+    private static void CheckFile(string path)
     {
         IConfigurationRoot alone = new ConfigurationBuilder()
             .AddJsonFile(path, optional: true, reloadOnChange: false).Build();
+
+        // The URL of a webhook is its password.
+        if (TextOf(alone, "notify")?.Contains("://", StringComparison.Ordinal) == true)
+        {
+            PrivateFile.CloseToOthers(path);
+        }
+
         foreach (IConfigurationSection one in alone.GetChildren())
         {
             if (!s_names.Contains(one.Key, StringComparer.OrdinalIgnoreCase))

@@ -60,7 +60,7 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
     // A disk that the metadata knows is not checked again, because it may be full.
     public Task<DiskRecord> AdoptDiskAsync(DiskRecord disk, DiskFolder found) => Task.Run(() =>
     {
-        RequireUnshared(disk.Path!, found.Path);
+        RequireOwnDisk(disk.Path!, found.Path);
 
         // Other copies are compared when they are opened, but nothing could show what this one lacks.
         if (node.Metadata.State.Volumes.Where(volume => volume.Replicas.Count == 1)
@@ -170,17 +170,31 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
     private DiskRecord Prepared(DiskRecord disk)
     {
         (string path, string folder) = (disk.Path!, Own.FolderOf(disk));
-        RequireUnshared(path, folder);
+        RequireOwnDisk(path, folder);
         IReadOnlyList<CheckReport> checks = DiskProbe.Run(path, node.Services.Time);
         _ = Directory.CreateDirectory(folder, Private);
         DurableFile.SyncDirectory(path);
         return disk with { Findings = DiskProbe.Summary(checks) };
     }
 
-    private void RequireUnshared(string path, string folder)
+    private void RequireOwnDisk(string path, string folder)
     {
         string device = (Directory.Exists(path) ? PathStatus.DeviceOf(path) : null) ??
             throw new CommandException(ExitCode.NotFound, $"there is no directory {path}");
+
+        if (DiskProbe.IsInMemory(new DriveInfo(path)))
+        {
+            throw CommandException.Unchanged(
+                $"{path} is in memory, so a reboot would lose its replicas", "mount a disk there first");
+        }
+
+        // After a restart, the volume and a replica of it that has moved there would wait for each other.
+        if (node.Metadata.State.Volumes.FirstOrDefault(
+            one => PathStatus.BlockDeviceAt(node.Services.Run.LinkOf(one.Name)) == device) is { } volume)
+        {
+            throw CommandException.Unchanged(
+                $"{path} is on volume {volume.Name}, which this node serves", "add a disk of the host");
+        }
 
         // Its room would be promised twice; and it is most likely a mount point without its disk.
         string[] taken =
@@ -188,7 +202,12 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
             .. Own.All.Where(one => one.IsReadable).Select(one => one.Folder),
             node.Directory.Root, "/",
         ];
-        if (Array.Find(taken, other => PathStatus.DeviceOf(other) == device) is { } shared)
+        MountInfo[] mounts = [.. MountInfo.All()];
+        string? PoolOf(string place) => PathStatus.MountOf(place) is { } id
+            ? Array.Find(mounts, mount => mount.Id == $"{id}")?.Pool : null;
+        string? pool = PoolOf(path);
+        if (Array.Find(taken, other => PathStatus.DeviceOf(other) == device ||
+            (pool is not null && PoolOf(other) == pool)) is { } shared)
         {
             throw CommandException.Unchanged(
                 $"{path} is on the same filesystem as {shared}", "mount a disk of its own there first");

@@ -278,8 +278,23 @@ public sealed class LocalVolumeFiles : IDisposable
         return failures;
     }
 
+    // Both would keep their state in one live page.
+    private void RefuseCopyOfServed(string image)
+    {
+        if (ReplicaStore.TryReadSuperblock(image) is { } superblock &&
+            ReplicaLiveFile.IsInUse(Options.LiveDirectory, superblock.Identity.Incarnation))
+        {
+            // If this very image is being served, its lock says so.
+            BlockImage.Open(image, readOnly: true, DirectMode.Off).Dispose();
+            throw new BlockImageException(BlockImageError.Busy,
+                $"{image} is a copy of a replica that is being served; stop that mirror, or read the copy " +
+                $"alone: qublk local attach --read-only {ShellWord.Quote(image)}");
+        }
+    }
+
     private ReplicaFiles OpenOne(string image)
     {
+        RefuseCopyOfServed(image);
         ReplicaFiles files = ReplicaFiles.Open(image, Options.Direct, Options.LiveDirectory);
         if (OlderReplica.RefusalOf(files) is { } refusal)
         {

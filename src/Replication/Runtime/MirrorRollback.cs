@@ -27,13 +27,6 @@ internal static class MirrorRollback
 
         // A replica that is not named may have the newer data.
         found.RequireAllNamed(older.Max(replica => replica.Members) ?? places.Length);
-        if (Array.Find(older, replica => ReplicaLiveFile.IsInUse(replica.Image)) is { } copy)
-        {
-            throw new ReplicaStoreException(ReplicaStoreError.Busy,
-                $"{copy.Image} is an older copy of a replica that is being served; stop that mirror, or " +
-                $"read the copy alone: qublk local attach --read-only {ShellWord.Quote(copy.Image)}");
-        }
-
         string finding = "older than the state that this host last saw, as after restoring a backup or a " +
             $"snapshot ({string.Join(", ", older.Select(replica => replica.Image))})";
         string[] unseen = [.. found.Problems.Where((_, place) => places[place] is null).OfType<string>()];

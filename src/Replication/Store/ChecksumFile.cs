@@ -177,16 +177,9 @@ public static class ChecksumFile
         return entry;
     }
 
-    /// <summary>
-    /// Removes an image's checksums durably, if it has any, because it is written without them.
-    /// </summary>
+    /// <summary>Removes an image's checksums durably, if it has any.</summary>
     public static void Remove(string image)
     {
-        if (new FileInfo(image).LinkTarget is not null && File.ResolveLinkTarget(image, true) is { } real)
-        {
-            Remove(real.FullName);
-        }
-
         File.Delete(PathOf(image) + UnfinishedEnding);
         if (File.Exists(PathOf(image)))
         {

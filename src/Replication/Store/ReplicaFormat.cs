@@ -85,6 +85,20 @@ public static class ReplicaFormat
     public static string CachePathOf(string livePage) =>
         Path.ChangeExtension(livePage, StoreFormat.CacheEnding);
 
+    /// <summary>Refuses to write to the image of a replica without its metadata. Blocks.</summary>
+    /// <exception cref="BlockImageException">It is such an image.</exception>
+    public static void RequireNoReplica(string image, string remedy)
+    {
+        string real = new FileInfo(image).LinkTarget is null ? image
+            : File.ResolveLinkTarget(image, returnFinalTarget: true)!.FullName;
+        if (Array.Find([MetadataPath(image), MetadataPath(real)], File.Exists) is { } metadata)
+        {
+            throw new BlockImageException(BlockImageError.WrongType,
+                $"{image} is the image of a replica, as {metadata} shows. The other replicas would not get " +
+                $"what is written to it; {remedy}");
+        }
+    }
+
     /// <summary>Formats a replica.</summary>
     /// <param name="image">Path of the image: a regular file or a block device.</param>
     /// <returns>Its superblock.</returns>

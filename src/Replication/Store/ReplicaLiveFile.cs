@@ -54,11 +54,14 @@ public sealed class ReplicaLiveFile : IDisposable
     }
 
     /// <summary>Whether a process writes to the page. Copies of a replica share one page.</summary>
-    /// <param name="image">Path of an image that has a live page.</param>
-    public static bool IsInUse(string image)
+    public static bool IsInUse(string directory, Incarnation incarnation)
     {
-        using FileHandle file = FileHandle.Open(ReplicaFormat.LivePath(image), FileAccess.Read);
-        return file.TryLock(isExclusive: true) == -Errno.EAGAIN;
+        _ = FileHandle.TryOpen(
+            PathIn(directory, incarnation), FileAccess.Read, OpenOptions.None, out FileHandle? file);
+        using (file)
+        {
+            return file?.TryLock(isExclusive: true) == -Errno.EAGAIN;
+        }
     }
 
     /// <summary>Removes the page, as a reboot does.</summary>

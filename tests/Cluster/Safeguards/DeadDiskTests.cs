@@ -70,16 +70,6 @@ public sealed class DeadDiskTests
         await cluster.AllHaveAsync("db", [.. bytes, .. new byte[4 * Mebibyte]]);
     });
 
-    [Fact]
-    public Task ADiskInMemoryIsPointedOut() => OnDisksAsync(1, "ext4", async cluster =>
-    {
-        TestNode alpha = cluster.Alpha;
-        await using var disk = new TestDisk(Path.Combine(Path.GetDirectoryName(alpha.Data)!, "ram"));
-        await disk.MountAsync(32);
-        Assert.Contains("warning: disk ram", (await alpha.DoAsync("disk", "add", disk.Mount)).Error);
-        Assert.Contains("ok, in memory", (await alpha.DoAsync("disk", "list")).Output);
-    });
-
     private static async Task<TestDisk> OnlyDiskOfBetaAsync(TestCluster cluster)
     {
         await cluster.Beta.DoAsync("disk", "remove", "data");

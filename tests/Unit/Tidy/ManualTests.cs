@@ -1,4 +1,6 @@
+using System.Text.Json.Nodes;
 using Ublk.Common;
+using Ublk.Node.Hosting;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Tidy;
@@ -81,6 +83,14 @@ public sealed class ManualTests
     [Fact]
     public void TheChartHasTheVersionOfTheProgram() => Assert.Contains(
         $"\nversion: {ProgramVersion.Text.Split('+')[0]}\n", Read("deploy/helm/qublk/Chart.yaml"));
+
+    // The tests of the chart replace the kernel's NBD driver through its settings.
+    [Fact]
+    public void TheChartRefusesEverySettingThatTheDaemonWouldIgnore() => Assert.Equal(
+        NodeSettings.Names.Append("nbd-driver").Order(StringComparer.Ordinal),
+        JsonNode.Parse(Read("deploy/helm/qublk/values.schema.json"))!
+            ["definitions"]!["settings"]!["propertyNames"]!["enum"]!.AsArray().GetValues<string>(),
+        StringComparer.Ordinal);
 
     private static string Read(string file) => File.ReadAllText(Repository.Full(file));
 }

@@ -2,6 +2,7 @@ using Ublk.Local;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;
 using Ublk.Tests.Unit.Uring;
+using Ublk.Uring;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Replication.Runtime;
@@ -85,8 +86,10 @@ public sealed class MirrorRollbackTests : IDisposable
         }
 
         _volume.Start().UntilInSync();
-        Refuse(Accepting with { Images = [.. _volume.Images.Select(CopyOf)] },
-            ReplicaStoreError.Busy, "being served");
+        BlockImageException refusal = Assert.Throws<BlockImageException>(
+            () => LocalVolumeFiles.Open(Accepting with { Images = [.. _volume.Images.Select(CopyOf)] }));
+        Assert.Equal(BlockImageError.Busy, refusal.Error);
+        Assert.Contains("is a copy of a replica that is being served", refusal.Message);
 
         static string CopyOf(string path) =>
             Path.Combine(Path.GetDirectoryName(path)!, $"copy-{Path.GetFileName(path)}");
