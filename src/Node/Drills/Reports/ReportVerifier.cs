@@ -156,7 +156,8 @@ internal sealed class ReportVerifier(IReadOnlyList<string> trusted)
         using ECDsa? key = certificate.GetECDsaPublicKey();
         Need(key?.VerifyData(json, signature, HashAlgorithmName.SHA256, DSASignatureFormat.Rfc3279DerSequence)
             == true, $"the signature does not match {ReportStore.Json}");
-        X509Certificate2Collection authorities = [.. AuthorityLine.TrustedIn(report.Authority ?? "", trusted)];
+        X509Certificate2Collection authorities =
+            [.. AuthorityLine.TrustedIn(report.Authority ?? "", trusted)];
         Need(AuthorityLine.IsIssuedBy(certificate, authorities, []),
             "the signer's certificate is not from the cluster's authority");
 
