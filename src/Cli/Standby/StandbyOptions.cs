@@ -2,6 +2,7 @@ using System.CommandLine;
 using Ublk.Cli.Access;
 using Ublk.Cli.Volume;
 using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.Cli.Standby;
@@ -58,7 +59,7 @@ internal sealed class StandbyOptions
 
     /// <summary>The text of the access file that a name or a path means.</summary>
     public static string AccessOf(string from) =>
-        StandbySettings.CheckedAccess(AccessFiles.Read(AccessFiles.Find(from)).Text());
+        AccessFile.CheckedForStandby(AccessFiles.Read(AccessFiles.Find(from)).Text());
 
     /// <summary>How a standby differs from the settings that are given.</summary>
     public static IEnumerable<Difference> DifferencesOf(StandbySettings wanted, StandbyView now) =>

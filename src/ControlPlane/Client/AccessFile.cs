@@ -96,6 +96,15 @@ internal sealed record AccessFile
         }
     }
 
+    /// <summary>Refuses the text of a file whose key is too powerful for a standby to store.</summary>
+    public static string CheckedForStandby(string text) =>
+        Peek(text) is { } file && file.Role == ValueWords.Of(AccessRole.Administer)
+            ? throw new CommandException(ExitCode.Usage,
+                $"access {file.Name} may delete everything in the source cluster, and a standby would " +
+                "store its key in this cluster",
+                "make another there: qublk access create NAME --role standby --volumes VOLUME")
+            : text;
+
     public string Text() => JsonSerializer.Serialize(this, s_json.AccessFile);
 
     /// <summary>The client's certificate with its key.</summary>

@@ -1,5 +1,4 @@
 using Ublk.Common;
-using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.State;
 using static Ublk.ControlPlane.Contracts.RequestRules;
@@ -24,21 +23,8 @@ internal record StandbySettings
     /// <summary>The most that it receives, after compression; 0, the default, for no limit.</summary>
     public long? LimitBytesPerSecond { get; init; }
 
-    public static StandbySettings Checked(StandbySettings settings)
-    {
-        _ = CheckedAccess(settings.Access ?? "");
-        return StandbyRules.ProblemOf(settings.ApplyTo(new())) is { } problem
-            ? throw Wrong(problem) : settings;
-    }
-
-    /// <summary>Refuses the text of an access file whose key is too powerful to be stored here.</summary>
-    public static string CheckedAccess(string access) =>
-        AccessFile.Peek(access) is { } file && file.Role == ValueWords.Of(AccessRole.Administer)
-            ? throw new CommandException(ExitCode.Usage,
-                $"access {file.Name} may delete everything in the source cluster, and a standby would " +
-                "store its key in this cluster",
-                "make another there: qublk access create NAME --role standby --volumes VOLUME")
-            : access;
+    public static StandbySettings Checked(StandbySettings settings) =>
+        StandbyRules.ProblemOf(settings.ApplyTo(new())) is { } problem ? throw Wrong(problem) : settings;
 
     public StandbyPolicy ApplyTo(StandbyPolicy policy) => new(
         EverySeconds ?? policy.EverySeconds, Keep ?? policy.Keep, KeepHourly ?? policy.KeepHourly,

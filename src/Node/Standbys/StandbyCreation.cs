@@ -22,7 +22,7 @@ internal sealed class StandbyCreation(
     public async Task<StandbyRecord> RunAsync(CancellationToken ended)
     {
         _ = await _cluster.Metadata.ReadAsync(ended);
-        using SourceCluster source = _cluster.Host.Connect(request.Access!);
+        using SourceCluster source = _cluster.Host.Connect(AccessFile.CheckedForStandby(request.Access!));
         IReadOnlyList<SourceView> offered = await source.CallAsync(SourceApi.Sources, Nothing.Value, ended);
         Member[] members = [.. request.Volumes.Zip(
             request.Sources ?? request.Volumes, (name, other) => MemberOf(name, SourceIn(offered, other)))];

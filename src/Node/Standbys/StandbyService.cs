@@ -81,7 +81,7 @@ internal sealed class StandbyService(
         if (settings.Access is { } access)
         {
             StandbyRecord standby = StandbyIn(await _cluster.Metadata.ReadAsync(ended), volume);
-            using SourceCluster source = _cluster.Host.Connect(access);
+            using SourceCluster source = _cluster.Host.Connect(AccessFile.CheckedForStandby(access));
             IReadOnlyList<SourceView> offered =
                 await source.CallAsync(SourceApi.Sources, Nothing.Value, ended);
             if (standby.Members.FirstOrDefault(one => offered.All(its => its.Id != one.Source)) is { } denied)
