@@ -109,7 +109,7 @@ public sealed class ExposureTests
             await alpha.ServeAsync("db", "--node", "alpha");
             _ = await alpha.FillAsync("db", 1, seed: 1);
             await beta.DoAsync($"backup init {repo} {key} {naming}".Split(' '));
-            (await beta.TypeAsync($"backup run {repo} db {naming}")).Done();
+            (await beta.TypeAsync($"backup run {repo} db --local {naming}")).Done();
 
             string trial = $"backup verify {repo} db --restore {key}";
             (await beta.TypeAsync($"{trial} --scratch {beta.Run}/unused")).Done();
