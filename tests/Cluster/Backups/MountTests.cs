@@ -37,7 +37,8 @@ public sealed class MountTests
 
         await node.DoAsync("snapshot", "delete", "db@monday", "--yes");
 
-        Task<Outcome> AsNobodyAsync(string program, string path) => Qublk.ToolAsync(
+        Task<Outcome> AsNobodyAsync(string program, string path) => Qublk.ProgramAsync(
+            new Dictionary<string, string>(StringComparer.Ordinal),
             "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", program, $"{files}/{path}");
     });
 
