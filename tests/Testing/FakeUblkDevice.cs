@@ -39,6 +39,9 @@ internal sealed class FakeUblkDevice
     public int ServerPid { get; set; } = -1;
     public int ClientOpens { get; set; }
 
+    /// <summary>The server that had fetched every tag, and was gone before the device started.</summary>
+    public int? WasReadyFor { get; private set; }
+
     /// <summary>Queues whose descriptors are mapped.</summary>
     public int MappedCount { get; set; }
 
@@ -193,6 +196,7 @@ internal sealed class FakeUblkDevice
             return;
         }
 
+        WasReadyFor = State == UblkDeviceState.Dead && IsFetched() ? ServerPid : null;
         Opener = null;
         ServerPid = -1;
         bool wasLive = State == UblkDeviceState.Live;

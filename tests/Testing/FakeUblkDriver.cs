@@ -30,6 +30,9 @@ public sealed partial class FakeUblkDriver(KernelProfile profile) : IUblkDriver
     /// <summary>Completions go to the queues' loops by themselves.</summary>
     public bool PostsToLoops { get; set; }
 
+    /// <summary>Refuses the server after its fetches, as 6.17 does in another PID namespace.</summary>
+    public bool RefusesPidNamespace { get; set; }
+
     /// <summary>Commits below the full length; a correct server makes none.</summary>
     public int ShortCommitCount { get; internal set; }
 
@@ -155,6 +158,12 @@ public sealed partial class FakeUblkDriver(KernelProfile profile) : IUblkDriver
     /// <inheritdoc/>
     public int Start(int deviceId, int serverPid) => Control(FakeCommand.Start, deviceId, device =>
     {
+        if (device.Opener is null && device.WasReadyFor == serverPid && Profile.StartsForDeadServer)
+        {
+            Violate("START_DEV for a server that has died: the partition scan would use freed commands");
+            return 0;
+        }
+
         if (device.Opener is null || serverPid != device.ServerPid || device.Parameters.Types == 0)
         {
             return FakeErrno.Invalid;
@@ -239,9 +248,15 @@ public sealed partial class FakeUblkDriver(KernelProfile profile) : IUblkDriver
                 return FakeErrno.NotSupported;
             }
 
-            if (device.State != UblkDeviceState.Live)
+            if (device.State == UblkDeviceState.Dead)
             {
-                return FakeErrno.Busy;
+                return FakeErrno.NoDevice;
+            }
+
+            // The kernel completes the commands, but holds requests back only for a live device.
+            if (device.State != UblkDeviceState.Live && device.CommandCount > 0)
+            {
+                Violate("QUIESCE_DEV of a device that is not live: a request would use a freed command");
             }
 
             device.BeginQuiesce();
@@ -346,6 +361,11 @@ public sealed partial class FakeUblkDriver(KernelProfile profile) : IUblkDriver
     {
         if (WaitFor(device.IsFetched))
         {
+            if (RefusesPidNamespace)
+            {
+                return FakeErrno.Invalid;
+            }
+
             device.GoLive();
             return 0;
         }

@@ -107,6 +107,9 @@ public sealed record KernelProfile
     /// <summary>UPDATE_SIZE before the device is live is a NULL dereference.</summary>
     public bool CrashesOnEarlyResize { get; init; }
 
+    /// <summary>START_DEV accepts a server that has died after its fetches (seen on 6.17).</summary>
+    public bool StartsForDeadServer => !Features.HasFlag(UblkFeatures.NoAutoPartitionScan);
+
     /// <summary>A user copy past the end reports more bytes than it moved.</summary>
     public bool OverReportsCopies { get; init; }
 

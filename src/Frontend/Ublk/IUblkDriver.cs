@@ -43,7 +43,10 @@ public interface IUblkDriver : IDisposable
     /// <param name="sectors">New size in 512-byte sectors.</param>
     int UpdateSize(int deviceId, ulong sectors);
 
-    /// <summary>Holds new requests back in the kernel, for an upgrade of the server.</summary>
+    /// <summary>
+    /// Holds new requests back in the kernel, for an upgrade of the server. Only for a live device: on one
+    /// that is being taken over, it can crash the kernel.
+    /// </summary>
     /// <param name="limit">Longest wait in the driver.</param>
     int Quiesce(int deviceId, TimeSpan limit);
 

@@ -243,8 +243,14 @@ public sealed class KernelUblkDriver : IUblkDriver
         public int CopyToRequest(int tag, ReadOnlySpan<byte> source) =>
             _file.WriteAt(source, UserCopyPosition(tag));
 
-        public void OnCompletion(ulong token, int result, CompletionFlags flags) =>
-            Sink!.OnCommandCompleted((int)token, result);
+        public void OnCompletion(ulong token, int result, CompletionFlags flags)
+        {
+            // Fetches outlast a failed take-over. The next server gets the requests that they bring.
+            if (result != 0 || !_descriptors.IsClosed)
+            {
+                Sink!.OnCommandCompleted((int)token, result);
+            }
+        }
 
         public void Dispose()
         {

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Ublk.Frontend.Targets;
 using Ublk.Uring;
 using Ublk.Uring.Native;
 using Ublk.Wire.Blocks;
@@ -113,20 +114,27 @@ public sealed class UblkDevice
             _info = info,
         };
         device.CheckTarget();
+        await device.CheckPidNamespaceAsync().ConfigureAwait(false);
         await device.StartRecoveryAsync().ConfigureAwait(false);
         try
         {
             await device.OpenAsync().ConfigureAwait(false);
             await device.FetchAsync().ConfigureAwait(false);
-            Task<int> end = Task.Run(() => driver.EndRecovery(deviceId, options.ServerPid));
-            await device.GoLiveAsync($"take over device {deviceId}", end).ConfigureAwait(false);
+            await device.GoLiveAsync($"take over device {deviceId}", device.EndRecoveryAsync())
+                .ConfigureAwait(false);
             return device;
         }
-        catch
+        catch (Exception failure)
         {
-            // The device stays as it is, for the next attempt.
-            await device.DisarmAsync().ConfigureAwait(false);
+            // The device stays as it is. QUIESCE_DEV would take the fetches back, but on a device that is not
+            // live, the driver then gives new requests to the freed commands.
             await device.CloseAsync().ConfigureAwait(false);
+            if (failure is UblkException refused && device._queues.HasFetched)
+            {
+                throw new UblkException(refused.Error,
+                    $"{refused.Message}; its requests wait until the server is restarted");
+            }
+
             throw;
         }
     }
@@ -268,15 +276,61 @@ public sealed class UblkDevice
         Check(isBegun ? 0 : result, $"take over device {Id}");
     }
 
-    // Pending fetches keep the device open, and busy for every later attempt. The ring cannot cancel them,
-    // but the driver completes them when it quiesces. Kernels without quiesce never refuse a take-over once
-    // all tags are fetched.
-    private async Task DisarmAsync()
+    // Some kernels before 7.0 refuse a server in another PID namespace, but only after its fetches, which
+    // keep the device busy until this process ends. No feature tells them apart, so a new device is tried.
+    private async Task CheckPidNamespaceAsync()
     {
-        if (_charDevice is not null && _info.Flags.HasFlag(UblkFeatures.Quiesce) &&
-            await Task.Run(() => _driver.Quiesce(Id, s_nodeLimit)).ConfigureAwait(false) == 0)
+        if (!_options.HasOwnPidNamespace || !_info.Flags.HasFlag(UblkFeatures.Quiesce) ||
+            UblkSupport.Require(_driver).HasFlag(UblkFeatures.NoAutoPartitionScan))
         {
-            _ = await _queues.DrainAsync(s_nodeLimit).ConfigureAwait(false);
+            return;
+        }
+
+        (Loop loop, _, PayloadPool pool) = _loops[0];
+        var shape = new UblkDeviceOptions
+        {
+            QueueDepth = 1, MaxTransferBytes = 4096, HasOwnPidNamespace = true,
+        };
+        using var counters = new UblkCounters();
+
+        // Nobody reads a device of size 0.
+        NullTarget empty = await loop
+            .InvokeAsync(() => new NullTarget(loop, sizeBytes: 0, shape.RequiredTargetRequests))
+            .ConfigureAwait(false);
+        try
+        {
+            UblkDevice trial =
+                await CreateAsync(_driver, loop, empty, pool, shape, counters, _time).ConfigureAwait(false);
+            await trial.StopAsync(force: true).ConfigureAwait(false);
+        }
+        catch (UblkException refused) when (refused.Error == UblkError.KernelTooOld)
+        {
+            throw UblkException.ForStart($"take over device {Id}", -Errno.EINVAL, hasOwnPidNamespace: true);
+        }
+        finally
+        {
+            await loop.InvokeAsync(empty.Dispose).ConfigureAwait(false);
+        }
+    }
+
+    // Fetches cannot be taken back, so the command is repeated unless the driver has refused for good.
+    private Task<int> EndRecoveryAsync() => Polling.AskAsync(
+        () => Task.Run(TryEndRecovery),
+        result => result is < 0 and not (-Errno.EINVAL or -Errno.ENODEV) && !_queues.Ended.IsCompleted,
+        _options.RecoveryLimit, _time);
+
+    private int TryEndRecovery()
+    {
+        try
+        {
+            // A command that has timed out may have been carried out since.
+            int result = _driver.EndRecovery(Id, _options.ServerPid);
+            return result < 0 && _driver.GetInfo(Id, out UblkDeviceInfo now) >= 0 &&
+                now.State == UblkDeviceState.Live ? 0 : result;
+        }
+        catch (SystemCallException noRing)
+        {
+            return -noRing.Number;
         }
     }
 
@@ -326,7 +380,7 @@ public sealed class UblkDevice
         int result = await live.ConfigureAwait(false);
         if (result < 0)
         {
-            throw UblkException.ForStart(what, result, ProcessSetup.HasOwnPidNamespace);
+            throw UblkException.ForStart(what, result, _options.HasOwnPidNamespace);
         }
     }
 

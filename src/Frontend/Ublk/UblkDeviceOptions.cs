@@ -49,6 +49,9 @@ public sealed record UblkDeviceOptions
     /// <summary>The server's process ID, as reported to the driver.</summary>
     public int ServerPid { get; init; } = Environment.ProcessId;
 
+    /// <summary>Whether the server has another process ID on the host.</summary>
+    public bool HasOwnPidNamespace { get; init; } = ProcessSetup.HasOwnPidNamespace;
+
     /// <summary>Stands in for <see cref="IUblkDriver.Start"/>, and gets the device's number.</summary>
     public Func<int, Task<int>>? Start { get; init; }
 

@@ -31,7 +31,6 @@ internal sealed class UblkQueueSet(
         new(TaskCreationOptions.RunContinuationsAsynchronously);
     private string? _fault;
     private int _runningCount;
-    private bool _hasFetched;
     private bool _hasLeft;
     private volatile bool _isQuiescing;
 
@@ -40,6 +39,9 @@ internal sealed class UblkQueueSet(
 
     /// <summary>Why the device faulted; null otherwise.</summary>
     public string? Fault => Volatile.Read(ref _fault);
+
+    /// <summary>Whether the tags were offered to the driver.</summary>
+    public bool HasFetched { get; private set; }
 
     /// <summary>The end of all tags will mean that the device waits for its next server.</summary>
     public bool IsQuiescing
@@ -66,7 +68,7 @@ internal sealed class UblkQueueSet(
         }
 
         _runningCount = shares.Length;
-        _hasFetched = true;
+        HasFetched = true;
         await OnEachLoopAsync(queues => queues.Start(options.RequestTimeout)).ConfigureAwait(false);
     }
 
@@ -94,7 +96,7 @@ internal sealed class UblkQueueSet(
     /// <returns>False on timeout.</returns>
     public async Task<bool> DrainAsync(TimeSpan limit)
     {
-        if (!_hasFetched)
+        if (!HasFetched)
         {
             return true;
         }

@@ -40,6 +40,7 @@ internal sealed class DeviceBench : IAsyncDisposable
     {
         QueueDepth = Depth,
         MaxTransferBytes = 1 << 16,
+        HasOwnPidNamespace = false,
     };
 
     public static async Task<DeviceBench> StartAsync(

@@ -113,6 +113,31 @@ public sealed class FakeUblkDriverTests : IUblkCommandSink, IDisposable
     }
 
     [Fact]
+    public void AQuiesceDuringATakeOverSucceedsAndLeavesFreedCommands()
+    {
+        Start(KernelProfile.V6_18, UblkFeatures.UserRecovery | UblkFeatures.Quiesce);
+        _driver.KillServer();
+        Assert.Equal(0, _driver.StartRecovery(0));
+        Assert.Equal(0, _driver.OpenDevice(0, out IUblkCharDevice? file));
+        _queue = file!.OpenQueue(_loop, 0, Depth);
+        _queue.Sink = this;
+        FetchAll();
+        Assert.Equal(0, _driver.Quiesce(0, TimeSpan.Zero));
+        Assert.Equal([(0, FakeErrno.NoDevice), (1, FakeErrno.NoDevice)], Pump());
+        Assert.Contains("freed command", Assert.Single(_driver.Violations), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void ADeadServersDeviceStartsAndUsesFreedCommands()
+    {
+        Open(KernelProfile.V6_18);
+        FetchAll();
+        _driver.KillServer();
+        Assert.Equal(0, _driver.Start(0, Environment.ProcessId));
+        Assert.Contains("freed command", Assert.Single(_driver.Violations), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void ARefusedFetchPoisonsTheTagOf618()
     {
         Open(KernelProfile.V6_18);
@@ -187,11 +212,15 @@ public sealed class FakeUblkDriverTests : IUblkCommandSink, IDisposable
     private void Start(KernelProfile profile, UblkFeatures recovery = UblkFeatures.None)
     {
         Open(profile, recovery);
+        FetchAll();
+        Assert.Equal(0, _driver.Start(0, Environment.ProcessId));
+    }
+
+    private void FetchAll()
+    {
         for (int tag = 0; tag < Depth; tag++)
         {
             _queue.Fetch(tag, (ulong)tag | Fallback, default);
         }
-
-        Assert.Equal(0, _driver.Start(0, Environment.ProcessId));
     }
 }

@@ -1,6 +1,5 @@
 using Ublk.Frontend.Ublk;
 using Ublk.Testing;
-using Ublk.Uring;
 using Ublk.Uring.Native;
 using Xunit;
 using static Ublk.Tests.Unit.Ublk.QueueBench;
@@ -13,10 +12,6 @@ namespace Ublk.Tests.Unit.Ublk;
 public sealed class UblkDeviceFaultTests
 {
     private const int TimedOut = -Errno.ETIME;
-
-    // In a container, and under eng/test, this is how an older kernel refuses a namespace of processes.
-    private static UblkError RefusedStart =>
-        ProcessSetup.HasOwnPidNamespace ? UblkError.KernelTooOld : UblkError.Failed;
 
     public static TheoryData<FakeCommand, int, UblkError> CreateFailures => new()
     {
@@ -31,7 +26,7 @@ public sealed class UblkDeviceFaultTests
         { FakeCommand.SetParameters, TimedOut, UblkError.TimedOut },
         { FakeCommand.Open, -Errno.EACCES, UblkError.NoPermission },
         { FakeCommand.Open, -Errno.ENOMEM, UblkError.Failed },
-        { FakeCommand.Start, -Errno.EINVAL, RefusedStart },
+        { FakeCommand.Start, -Errno.EINVAL, UblkError.Failed },
         { FakeCommand.Start, -Errno.ENODEV, UblkError.NoSuchDevice },
         { FakeCommand.Start, TimedOut, UblkError.TimedOut },
     };
@@ -42,11 +37,10 @@ public sealed class UblkDeviceFaultTests
         { FakeCommand.GetInfo, TimedOut, UblkError.TimedOut },
         { FakeCommand.GetParameters, -Errno.EPERM, UblkError.NoPermission },
         { FakeCommand.GetParameters, TimedOut, UblkError.TimedOut },
-        { FakeCommand.StartRecovery, -Errno.EINVAL, RefusedStart },
+        { FakeCommand.StartRecovery, -Errno.EINVAL, UblkError.Failed },
         { FakeCommand.StartRecovery, TimedOut, UblkError.TimedOut },
         { FakeCommand.Open, -Errno.EACCES, UblkError.NoPermission },
-        { FakeCommand.EndRecovery, -Errno.EINVAL, RefusedStart },
-        { FakeCommand.EndRecovery, TimedOut, UblkError.TimedOut },
+        { FakeCommand.EndRecovery, -Errno.EINVAL, UblkError.Failed },
     };
 
     [Theory]
@@ -123,6 +117,7 @@ public sealed class UblkDeviceFaultTests
         Assert.Equal(error, failure.Error);
         Assert.Equal(UblkDeviceState.Quiesced, old.Driver.StateOf(0));
         Assert.Equal(0, old.Driver.OpenHandleCount);
+        old.Driver.AssertSound();
 
         // The commands that were in flight end with the process.
         old.Driver.KillServer();
@@ -131,6 +126,47 @@ public sealed class UblkDeviceFaultTests
         await device.StopAsync(force: false);
         Assert.Empty(old.Driver.ListDevices());
         await third.AssertNothingLeaksAsync();
+    }
+
+    [Theory]
+    [InlineData(TimedOut)]
+    [InlineData(-Errno.ENOMEM)]
+    public async Task TheEndOfATakeOverIsRepeated(int result)
+    {
+        await using DeviceBench old = await DeviceBench.StartAsync();
+        await old.CreateAsync();
+        old.Driver.KillServer();
+        await using DeviceBench next = await DeviceBench.StartAsync();
+        old.Driver.Inject(FakeCommand.EndRecovery, result, count: 3);
+        UblkDevice device = await RecoverOnAsync(old, next);
+        Assert.Equal(0, (await old.RunAsync(Flush)).Result);
+        await device.StopAsync(force: false);
+        old.Driver.AssertSound();
+        await next.AssertNothingLeaksAsync();
+    }
+
+    [Fact]
+    public async Task ARefusedPidNamespaceIsFoundBeforeTheDeviceIsTouched()
+    {
+        await using DeviceBench old = await DeviceBench.StartAsync(KernelProfile.V6_18);
+        await old.CreateAsync();
+        old.Driver.KillServer();
+        await using DeviceBench next = await DeviceBench.StartAsync();
+        Task<UblkDevice> RecoverAsync() => UblkDevice.RecoverAsync(old.Driver, 0, next.Loop, next.Target,
+            next.Pool, DeviceBench.Options with { HasOwnPidNamespace = true }, next.Counters, next.Clock);
+
+        old.Driver.RefusesPidNamespace = true;
+        UblkException refused = await Assert.ThrowsAsync<UblkException>(RecoverAsync);
+        Assert.Contains("take over device 0: this kernel accepts", refused.Message, StringComparison.Ordinal);
+        Assert.DoesNotContain(FakeCommand.StartRecovery, old.Driver.Log);
+        Assert.Equal([0], old.Driver.ListDevices());
+
+        old.Driver.RefusesPidNamespace = false;
+        UblkDevice device = await RecoverAsync();
+        Assert.Equal([0], old.Driver.ListDevices());
+        await device.StopAsync(force: false);
+        old.Driver.AssertSound();
+        await next.AssertNothingLeaksAsync();
     }
 
     [Theory]

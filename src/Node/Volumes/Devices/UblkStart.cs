@@ -41,8 +41,35 @@ internal static class UblkStart
     public static int RunInChild(string number, string server)
     {
         using var driver = KernelUblkDriver.Open(TimeProvider.System);
-        return -driver.Start(
-            int.Parse(number, CultureInfo.InvariantCulture), int.Parse(server, CultureInfo.InvariantCulture));
+        int device = int.Parse(number, CultureInfo.InvariantCulture);
+        int daemon = int.Parse(server, CultureInfo.InvariantCulture);
+
+        // The driver would accept a dead daemon's ID, and give the reads of the partitions to its freed
+        // commands. So nothing slow may lie between this check and the command.
+        return IsLivingParent(daemon) ? -driver.Start(device, daemon) : Errno.ESRCH;
+    }
+
+    // A dying process loses its fetches long before its children. Source: proc_pid_stat(5).
+    private static bool IsLivingParent(int daemon)
+    {
+        const int ParentField = 4, FlagsField = 9, PendingSignalsField = 31;
+        const ulong IsExitingOrSignalled = 0x4 | 0x400, Kill = 1 << 8;
+        try
+        {
+            string own = File.ReadAllText("/proc/self/stat");
+            string parent = File.ReadAllText($"/proc/{daemon}/stat");
+            return FieldOf(own, ParentField) == (ulong)daemon &&
+                (FieldOf(parent, FlagsField) & IsExitingOrSignalled) == 0 &&
+                (FieldOf(parent, PendingSignalsField) & Kill) == 0;
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+
+        // The second field is the program's name in parentheses, and may have spaces.
+        static ulong FieldOf(string stat, int number) => ulong.Parse(
+            stat[(stat.LastIndexOf(')') + 2)..].Split(' ')[number - 3], CultureInfo.InvariantCulture);
     }
 
     private static async Task<int> ExitCodeOfAsync(ProcessStartInfo child, TimeProvider time)
