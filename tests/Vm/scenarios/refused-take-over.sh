@@ -2,7 +2,7 @@
 # title: a take-over that the kernel would refuse, from another PID namespace, does not touch the busy device
 # kernels: 6.17
 # memory: 1G
-# timeout: 400
+# timeout: 900
 # shellcheck source=tests/Vm/scenarios/lib.sh
 . "$(dirname "$0")/lib.sh"
 
@@ -32,7 +32,9 @@ END
 
 image=$(new_image data.img 8M)
 head -c 4k /dev/urandom >/tmp/block
-dev=$(attach "$image")
+dev=/dev/ublkb9
+"$qublk" local attach "$image" --id 9 &
+within 300 test -e /run/qublk/local/9.json
 dd if=/tmp/block of="$dev" bs=4k oflag=direct status=none
 read_when_opened &
 reader=$!
@@ -48,9 +50,11 @@ says 'PID namespace'
 [[ $(echo /dev/ublkc*) == "/dev/ublkc$(number "$dev")" ]] || fail "a device was left behind: $(echo /dev/ublkc*)"
 
 say "a server in the host's namespace answers the requests that have waited"
-"$qublk" local recover "$dev" --background >/dev/null
+"$qublk" local recover "$dev" &
+server=$!
 wait "$waiting"
 wait "$reader"
 cmp /tmp/waited /tmp/block
 detach "$dev"
+wait "$server"
 no_io_errors
