@@ -40,6 +40,7 @@ internal static partial class ClusterMachine
             Restore = volume.Restore ?? loss.Unfinished?.Restore,
             Filling = volume.Filling ?? loss.Unfinished?.Filling,
             Restored = null,
+            Abandoned = null,
             Wanted = null,
             IsLatched = volume.Degrade == DegradePolicy.Auto, // The kept replicas may differ.
             Epoch = volume.Epoch + ForgottenNumbers,

@@ -24,9 +24,10 @@ internal static partial class ClusterMachine
 
     private static Change Apply(ClusterState state, ResolveVolumes resolve) => ApplyAll(
         state, resolve.Volumes, (now, one) => FindById(now, one.Id, out VolumeRecord volume) ??
-            Resolve(now, volume, resolve.Keeps, one.Epoch));
+            Resolve(now, volume, resolve, one.Epoch));
 
-    private static Change Resolve(ClusterState state, VolumeRecord volume, bool keeps, ulong epoch)
+    private static Change Resolve(
+        ClusterState state, VolumeRecord volume, ResolveVolumes resolve, ulong epoch)
     {
         if (!volume.IsPaused)
         {
@@ -42,18 +43,19 @@ internal static partial class ClusterMachine
                 "command");
         }
 
-        if (!keeps)
+        if (!resolve.Keeps)
         {
             return To(state, volume with { IsPaused = false, Epoch = Math.Max(volume.Epoch, epoch) });
         }
 
         // The epoch stays behind, so that the planner does not fence a forgotten writer that still runs.
-        static VolumeRecord Kept(VolumeRecord one) => one with
+        VolumeRecord Kept(VolumeRecord one) => one with
         {
             IsPaused = false,
             Role = SiteRole.Primary,
             Restore = null,
             Filling = null,
+            Abandoned = resolve.Level < Level19 ? one.Abandoned : AbandonedOf(one, epoch),
 
             // Nobody knows whether all of the source has arrived.
             Origin = one is { Restore: null, Filling: null } ? one.Origin : null,
@@ -61,6 +63,19 @@ internal static partial class ClusterMachine
         return state.StandbyOf(volume.Id) is { } standby
             ? WithMembers(state, standby, next: null, (_, _) => null, (member, _) => Kept(member))
             : To(state, Kept(volume));
+    }
+
+    // Nobody knows where its writes have ended, so the span covers all epochs until now.
+    private static IReadOnlyList<RestoreSpan>? AbandonedOf(VolumeRecord volume, ulong epoch)
+    {
+        if (volume is { Restore: null, Filling: null })
+        {
+            return volume.Abandoned;
+        }
+
+        var span = new RestoreSpan(
+            Math.Max(volume.Epoch, epoch), Sequence: long.MaxValue, volume.Restore, volume.Filling);
+        return [.. (volume.Abandoned ?? []).Append(span).TakeLast(RestoreSpan.MostKept)];
     }
 
     private static Change? RefusalIfPaused(VolumeRecord volume) =>

@@ -219,6 +219,9 @@ internal sealed record VolumeRecord
     /// <summary>Its last finished restores, oldest first; null for none.</summary>
     public IReadOnlyList<RestoreSpan>? Restored { get; init; }
 
+    /// <summary>The restores that were ended with 'resolve --keep', oldest first; null for none.</summary>
+    public IReadOnlyList<RestoreSpan>? Abandoned { get; init; }
+
     /// <summary>What was found in its replicas and snapshots, and not cleared; null for nothing.</summary>
     public IReadOnlyList<DamageRecord>? Damage { get; init; }
 

@@ -68,11 +68,19 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
     {
         ReplicaStatus best = Kept.Select(replica => observed.StatusOf(Volume, replica)!)
             .MaxBy(status => (status.Epoch, status.Applied, -status.MissingRegions))!;
-        RestoreSpan? span = Volume.Restored?.LastOrDefault(
-            one => one.IsUnfinishedAt(best.Epoch ?? 0, best.Applied ?? 0, best.MissingRegions > 0));
-        if (IsDone || span is null || Volume.Unavailability is not null)
+        bool IsWithin(RestoreSpan one) =>
+            one.IsUnfinishedAt(best.Epoch ?? 0, best.Applied ?? 0, best.MissingRegions > 0);
+        if (IsDone || Volume.Unavailability is not null)
         {
             return this;
+        }
+
+        if (Volume.Restored?.LastOrDefault(IsWithin) is not { } span)
+        {
+            // An abandoned restore is not repeated: it may have ended, and been followed by newer writes.
+            return Volume.Abandoned?.LastOrDefault(IsWithin) is not { } abandoned ? this : Adding(
+                $"the kept data may have only a part of {SourceOf(abandoned)}, whose copy was ended with " +
+                "'volume resolve --keep', so check the contents before you use them");
         }
 
         string outcome = "so the volume will stay unusable";
@@ -93,13 +101,16 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
             };
         }
 
-        string source = span.Filling ?? $"snapshot {span.Restore!.Title}";
-        return this with
+        return Adding($"the kept data has only a part of {SourceOf(span)}, {outcome}") with
         {
             Unfinished = span,
-            View = View with { Text = $"{View.Text}; the kept data has only a part of {source}, {outcome}" },
         };
     }
+
+    private LossPlan Adding(string clause) =>
+        this with { View = View with { Text = $"{View.Text}; {clause}" } };
+
+    private static string SourceOf(RestoreSpan span) => span.Filling ?? $"snapshot {span.Restore!.Title}";
 
     private static ReplicaRecord KeptOn(ObservedCluster observed, VolumeRecord volume, string node)
     {

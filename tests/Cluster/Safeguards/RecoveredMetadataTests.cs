@@ -108,6 +108,36 @@ public sealed class RecoveredMetadataTests
     }
 
     [Fact]
+    public async Task ALossTellsOfARollbackThatWasKeptAsItWas()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode alpha = cluster.Alpha;
+            _ = await alpha.ServeFullAsync("db", 2, "alpha", "beta");
+            _ = await alpha.TakeAsync(Of("db", "monday"));
+            await alpha.DoAsync("volume", "detach", "db");
+            await alpha.DoAsync("node", "cordon", "alpha");
+            await alpha.DoAsync("node", "cordon", "beta");
+            string job = await alpha.BeginAsync("snapshot", "rollback", "db@monday", "--yes", "--no-undo");
+            await CopyMetadataAsync(alpha);
+            await alpha.DoAsync("node", "uncordon", "alpha");
+            await alpha.DoAsync("job", job);
+            byte[] newer = await alpha.RewriteAsync("db", 2, seed: 7);
+            Outcome told = await RestoreMetadataAsync(alpha, isRecovered: true);
+            await alpha.DoAsync("node", "uncordon", "alpha");
+            await cluster.Beta.KillAsync();
+            await UntilPausedOrRestoredAsync(alpha);
+            await alpha.TypeAdviceAsync(told.Output, "volume resolve db --keep");
+
+            Outcome accepted = await alpha.DoAsync(
+                "volume", "accept-loss", "db", "--keep", "alpha", "--is-off", "beta", "--yes");
+            Assert.Contains("may have only a part of snapshot db@monday", accepted.Text);
+            AreSame(newer, await alpha.RewriteAsync("db", 0, seed: 0));
+        });
+    }
+
+    [Fact]
     public async Task AWriterOfARestoredVoterFindsThatItsRollbackIsOver()
     {
         Assert.SkipUnless(Signals.IsRoot, "network namespaces need root");
