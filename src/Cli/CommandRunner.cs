@@ -3,6 +3,7 @@ using System.CommandLine.Parsing;
 using System.Runtime.InteropServices;
 using Ublk.Cli.Access;
 using Ublk.Common;
+using Ublk.Uring;
 
 namespace Ublk.Cli;
 
@@ -67,6 +68,11 @@ internal static class CommandRunner
         {
             ClusterChoice.RequireFit(parse);
             return await body(output);
+        }
+        catch (Exception exception)
+            when (exception is not IHasExitCode && ResourceShortage.Of(exception) is not null)
+        {
+            return output.Fail(ExitCode.Failure, ResourceShortage.Explain(exception));
         }
         catch (Exception exception) when (ExitCodes.Of(exception) is { } code)
         {

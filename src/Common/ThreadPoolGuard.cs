@@ -16,11 +16,24 @@ internal static class ThreadPoolGuard
     private static readonly TimeSpan s_period = TimeSpan.FromMilliseconds(200);
 
     /// <summary>Watches the pool until the process ends.</summary>
-    public static void Start() => new Thread(Watch) { Name = "qublk-pool", IsBackground = true }.Start();
+    public static void Start()
+    {
+        // The runtime ends the process if the pool cannot start a thread. The other half is for the loops,
+        // the kernel's workers and child processes.
+        ThreadPool.GetMaxThreads(out int most, out int ports);
+        if (ThreadLimit.Remaining() / 2 is { } half && half < most)
+        {
+            ThreadPool.GetMinThreads(out int usual, out _);
+            _ = ThreadPool.SetMaxThreads((int)Math.Max(half, usual), ports);
+        }
+
+        new Thread(Watch) { Name = "qublk-pool", IsBackground = true }.Start();
+    }
 
     private static void Watch()
     {
         ThreadPool.GetMinThreads(out int usual, out int ports);
+        ThreadPool.GetMaxThreads(out int most, out _);
         using var never = new ManualResetEvent(initialState: false); // A timer would need the pool.
         (bool hadWork, long completed) = (false, 0);
         while (!never.WaitOne(s_period))
@@ -29,7 +42,7 @@ internal static class ThreadPoolGuard
             (hadWork, completed) = (ThreadPool.PendingWorkItemCount > 0, ThreadPool.CompletedWorkItemCount);
             if (isStuck && ThreadPool.ThreadCount < MaxThreads)
             {
-                _ = ThreadPool.SetMinThreads(ThreadPool.ThreadCount + Step, ports);
+                _ = ThreadPool.SetMinThreads(Math.Min(ThreadPool.ThreadCount + Step, most), ports);
             }
             else if (BusyThreads() < usual)
             {

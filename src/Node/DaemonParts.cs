@@ -34,10 +34,13 @@ internal sealed class DaemonParts(
             OnProblem = problem => HostLog.Unaudited(log, problem),
         };
         var events = new RecentEvents(time, audit.Add);
-        var context = new NodeContext(logs, events, audit, time, onFault) { Levels = levels };
-        var host = new NodeLifecycle(directory, settings, context);
         var ending = new CancellationTokenSource();
-        var services = new AdminServices(new AdminRoutes(), audit);
+        var context = new NodeContext(logs, events, audit, time, onFault)
+        {
+            Levels = levels, Stopping = ending.Token,
+        };
+        var host = new NodeLifecycle(directory, settings, context);
+        var services = new AdminServices(new AdminRoutes(), audit) { Stopping = ending.Token };
         var cluster = new ClusterServices(host, services.Routes, ending.Token);
         ClusterOperations operations = cluster.Operations;
         var drills = new DrillService(new DrillContext(operations, settings, context), ending.Token);

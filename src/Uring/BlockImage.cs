@@ -284,7 +284,7 @@ public sealed partial class BlockImage : IDisposable
                 new(BlockImageError.NoPermission, $"{cause}; use --read-only") { IsReadOnly = true },
             Errno.EBUSY => new(BlockImageError.Busy, $"{path} is in use (mounted or held exclusively)"),
             Errno.ENOSPC or Errno.EDQUOT => new(BlockImageError.NoSpace, cause),
-            _ => new(BlockImageError.Failed, cause),
+            _ => new(BlockImageError.Failed, cause) { HResult = -result },
         };
     }
 

@@ -54,7 +54,8 @@ internal static class ServeCommand
         Setting("peers", "Current addresses of other nodes, with commas; one is needed after all nodes " +
             "have changed theirs"),
         Setting("window", "Memory for writes in flight, per attached volume (default: 32M)"),
-        Setting("backlog", "Memory for writes that paused replicas still need, or off (default: 512M)"),
+        Setting("backlog", "Memory for writes that paused replicas still need, or off (default: 512M, or " +
+            "less under a memory limit)"),
         Setting("pacing", "Whether bulk writes, resyncs, and copies and reads of snapshots yield to other " +
             "requests on this node: on (default) or off"),
         Setting("hot-set", "How much of each replica can be written without a record first, and is " +
@@ -186,8 +187,10 @@ internal static class ServeCommand
 
     private static int Fail(Exception fault, Output output, ILogger log)
     {
-        string problem = $"the daemon cannot continue and must be restarted: {fault.Message}";
-        HostLog.Failed(log, problem, fault is CommandException or IOException ? null : fault);
+        string problem =
+            $"the daemon cannot continue and must be restarted: {ResourceShortage.Explain(fault)}";
+        bool isDefect = fault is not (CommandException or IOException) && ResourceShortage.Of(fault) is null;
+        HostLog.Failed(log, problem, isDefect ? fault : null);
         return output.Fail(ExitCode.Failure, problem);
     }
 

@@ -2,6 +2,7 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.WebUtilities;
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Uring;
 
 namespace Ublk.ControlPlane.Contracts;
 
@@ -24,9 +25,19 @@ internal static class Problems
             StatusCodes.Status503ServiceUnavailable, unavailable.Message, ExitCodes.Of(unavailable)!.Value),
         CommandException command =>
             Of(command.Code, command.Reason, command.Message) with { Advice = command.Advice },
+        _ when ResourceShortage.Of(exception) is not null => Of(
+            ExitCode.Failure, reason: null,
+            $"the daemon cannot do that: {ResourceShortage.Explain(exception)}"),
         _ when ExitCodes.Of(exception) is { } code => Of(code, Reasons.Of(exception), exception.Message),
         _ => null,
     };
+
+    /// <summary>The same for a server whose daemon may have stopped the parts that a request uses.</summary>
+    public static Problem? Of(Exception exception, bool isStopping) =>
+        isStopping && exception is OperationCanceledException or ObjectDisposedException
+            ? Of(StatusCodes.Status503ServiceUnavailable, new CommandException(
+                ExitCode.Failure, "the daemon is being stopped", "try again when it is back"))
+            : Of(exception);
 
     /// <summary>Creates a problem document.</summary>
     /// <param name="status">HTTP status code.</param>

@@ -223,17 +223,11 @@ internal sealed class AdminServer
 
     private Problem ProblemOf(Exception failure, string? volume)
     {
-        if (Problems.Of(failure) is { } problem)
+        bool isStopping = _services.Stopping.IsCancellationRequested ||
+            _host.Lifetime.ApplicationStopping.IsCancellationRequested;
+        if (Problems.Of(failure, isStopping) is { } problem)
         {
             return problem;
-        }
-
-        bool isStopping = _host.Lifetime.ApplicationStopping.IsCancellationRequested;
-        if (failure is OperationCanceledException && isStopping)
-        {
-            return Problems.Of(StatusCodes.Status503ServiceUnavailable,
-                new CommandException(
-                    ExitCode.Failure, "the daemon is being stopped", "try again when it is back"));
         }
 
         AdminLog.Failed(_logger, volume, failure);

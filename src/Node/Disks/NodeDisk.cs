@@ -156,6 +156,10 @@ internal sealed class NodeDisk(
             _reflinks ??= ReflinkSupport.Probe(Path.GetDirectoryName(folder)!, folder);
             return survey;
         }
+        catch (IOException failure) when (ResourceShortage.Of(failure) is not null)
+        {
+            return _last; // An empty survey would say that the disk is full, and has lost its files.
+        }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
             Check(isDoubted: true);
@@ -190,6 +194,10 @@ internal sealed class NodeDisk(
         catch (UnauthorizedAccessException refusal)
         {
             return new(DiskState.ReadOnly, refusal.Message);
+        }
+        catch (IOException failure) when (ResourceShortage.Of(failure) is not null)
+        {
+            return _health; // The trial has said nothing about the disk.
         }
         catch (IOException failure)
         {

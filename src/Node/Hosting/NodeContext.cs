@@ -17,6 +17,9 @@ internal sealed record NodeContext(
     /// <summary>The level of the daemon's log.</summary>
     public LogLevels Levels { get; init; } = new(Time);
 
+    /// <summary>Cancelled when the daemon begins to stop its parts.</summary>
+    public CancellationToken Stopping { get; init; }
+
     /// <summary>Awaits a loop without which the daemon would only seem to work. Its fault is fatal.</summary>
     public Task WatchAsync(string name, Task loop, CancellationToken ending) => Background.WatchAsync(
         loop,

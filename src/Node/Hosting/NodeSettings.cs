@@ -170,7 +170,7 @@ internal sealed record NodeSettings
             KeepFree = ShareOf(configuration, "keep-free", new(0)),
             WindowBytes = Parse(configuration, "window", 32L << 20, TryWindow,
                 $"a size of {Sizes.Format(MinWindowBytes)} to {Sizes.Format(MaxWindowBytes)}"),
-            BacklogBytes = Parse(configuration, "backlog", 512L << 20, TryBacklog, "8M to 64G, or off"),
+            BacklogBytes = BacklogOf(configuration),
             HotSetBytes = Parse(configuration, Spelled(configuration, "hot-set"), DefaultHotSetBytes,
                 TryHotSet, $"a size of {Sizes.Format(MinHotSetBytes)} to {Sizes.Format(MaxHotSetBytes)}"),
             Direct = Parse(configuration, "direct", DirectMode.Auto, TryEnum, "auto, on or off"),
@@ -436,6 +436,15 @@ internal sealed record NodeSettings
 
     private static bool TryWindow(string text, out long bytes) =>
         Sizes.TryParse(text, out bytes) && bytes is >= MinWindowBytes and <= MaxWindowBytes;
+
+    // The runtime counts the host's memory, or three quarters of the control group's limit. The default
+    // leaves room for the windows and all else; no value may take so much that the daemon is killed.
+    private static long BacklogOf(IConfigurationRoot configuration)
+    {
+        long memory = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes >> 23 << 23;
+        long usual = Math.Min(512L << 20, memory / 8);
+        return Math.Min(memory / 2, Parse(configuration, "backlog", usual, TryBacklog, "8M to 64G, or off"));
+    }
 
     private static bool TryBacklog(string text, out long bytes)
     {

@@ -295,6 +295,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
                 Rpcs = context.Rpcs,
                 Logs = context.Logs,
                 Log = log,
+                Stopping = context.Stopping,
             }));
         var certifier = new Certifier(admission, metadata, peers);
         return new RunningNode(

@@ -78,8 +78,20 @@ internal sealed class VolumeService(
     public async Task<VolumeView> PlaceVolumeAsync(
         VolumeRequest request, string id, CancellationToken cancellationToken, ClonePlan? clone = null)
     {
-        CreateVolume command =
-            CommandFor(request, id, clone, await cluster.ReadForAsync(request.Name, cancellationToken));
+        ObservedCluster observed = await cluster.ReadForAsync(request.Name, cancellationToken);
+        CreateVolume command;
+        try
+        {
+            command = CommandFor(request, id, clone, observed);
+        }
+        catch (CommandException tooFew) when (tooFew.Reason == Reasons.TooFewNodes &&
+            observed.Nodes.FirstOrDefault(node => node.Name == cluster.Node.Identity.Name) is
+                { Problem: { } problem } own)
+        {
+            // This daemon runs, so it has not answered itself for want of something, such as open files.
+            throw tooFew.WithAdvice($"node {own.Name} cannot report on itself: {problem}");
+        }
+
         bool hashes = SerialNumbers.IsTaken(cluster.Metadata.State, request.Name, oldName: null);
         command = command with { HasHashedSerial = hashes };
 

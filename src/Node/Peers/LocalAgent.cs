@@ -7,6 +7,7 @@ using Ublk.Frontend.Ublk;
 using Ublk.Node.Disks;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Snapshots;
+using Ublk.Uring;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Node.Peers;
@@ -189,10 +190,17 @@ internal sealed class LocalAgent(
             failure is not (CommandException or MetadataException or UblkException) &&
             (ExitCodes.Of(failure) ?? Unexpected(failure)) is { } code)
         {
-            throw new CommandException(code, failure.Message) { Reason = Reasons.Of(failure) };
+            throw new CommandException(code, ResourceShortage.Explain(failure))
+            {
+                Reason = Reasons.Of(failure),
+            };
         }
 
-        static ExitCode? Unexpected(Exception failure) =>
-            failure is InvalidOperationException ? ExitCode.Busy : null;
+        static ExitCode? Unexpected(Exception failure) => failure switch
+        {
+            _ when ResourceShortage.Of(failure) is not null => ExitCode.Failure,
+            InvalidOperationException => ExitCode.Busy,
+            _ => null,
+        };
     }
 }

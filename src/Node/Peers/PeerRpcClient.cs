@@ -73,7 +73,10 @@ internal sealed class PeerRpcClient(
         }
         catch (Exception failure) when (failure is not CommandException && ExitCodes.Of(failure) is { } code)
         {
-            throw new CommandException(code, failure.Message) { Reason = Reasons.Of(failure) };
+            throw new CommandException(code, Uring.ResourceShortage.Explain(failure))
+            {
+                Reason = Reasons.Of(failure),
+            };
         }
     }
 }

@@ -118,7 +118,7 @@ internal sealed class PeerServer : IAsyncDisposable
                 context, HttpStatusCode.MisdirectedRequest, new LeaderHint(failure.Leader),
                 PeerJson.Default.LeaderHint);
         }
-        catch (Exception failure) when (failure is not OutOfMemoryException)
+        catch (Exception failure)
         {
             span.Fail(failure.Message);
             await RefuseAsync(context, failure);
@@ -272,7 +272,7 @@ internal sealed class PeerServer : IAsyncDisposable
             return;
         }
 
-        if (Problems.Of(failure) is { } problem)
+        if (Problems.Of(failure, _services.Stopping.IsCancellationRequested) is { } problem)
         {
             await WriteAsync(context, (HttpStatusCode)problem.Status, problem, PeerJson.Default.Problem);
             return;
@@ -303,6 +303,9 @@ internal sealed class PeerServer : IAsyncDisposable
 /// <summary>The services that handle other nodes' requests.</summary>
 internal sealed record PeerServices
 {
+    /// <summary>Cancelled when the daemon begins to stop its parts.</summary>
+    public CancellationToken Stopping { get; init; }
+
     public required NodeCredentials Credentials { get; init; }
 
     public required ClusterMetadata Metadata { get; init; }

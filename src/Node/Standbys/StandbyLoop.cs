@@ -5,6 +5,7 @@ using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
 using Ublk.Node.Snapshots;
+using Ublk.Uring;
 
 namespace Ublk.Node.Standbys;
 
@@ -100,7 +101,7 @@ internal sealed partial class StandbyLoop(
         }
         catch (Exception failure) when (!over.IsCancellationRequested && failure is not MetadataException)
         {
-            if (ExitCodes.Of(failure) is null)
+            if (ExitCodes.Of(failure) is null && ResourceShortage.Of(failure) is null)
             {
                 Failed(_cluster.Log, failure);
             }

@@ -211,9 +211,9 @@ internal sealed partial class NodeReplicas
 
         (LoopSeat seat, ServedReplica served, _) =
             FindServed(request.Name) ?? await ServeAsync(request.Name, disk);
-        bool isOpen = await Polling.AskAsync(
-            () => seat.Home.Loop.InvokeAsync(() => served.IsOpen), static isOpen => !isOpen, s_openLimit,
-            _time);
+        (bool isOpen, _) = await Polling.AskAsync(
+            () => seat.Home.Loop.InvokeAsync(() => (served.IsOpen, served.LacksResource)),
+            static now => !now.IsOpen && !now.LacksResource, s_openLimit, _time);
         if (!isOpen)
         {
             throw new CommandException(

@@ -104,8 +104,12 @@ internal sealed class LocalReplica : IReplicaHome
         {
             field = value;
             ProblemInCluster = value;
+            LacksResource = false;
         }
     }
+
+    /// <summary>Whether the problem is a <see cref="ResourceShortage"/>.</summary>
+    public bool LacksResource { get; private set; }
 
     /// <summary>The problem without advice to format the replica, which a cluster would refuse.</summary>
     public string? ProblemInCluster { get; private set; }
@@ -358,7 +362,7 @@ internal sealed class LocalReplica : IReplicaHome
                 files =
                     ReplicaFiles.Open(Image, settings.Direct, settings.LiveDirectory, settings.MayUpgrade());
             }
-            catch (Exception failure) when (failure is not OutOfMemoryException)
+            catch (Exception failure)
             {
                 // Whatever it is, the loop must hear of it: a stop waits for that.
                 failed = failure;
@@ -373,9 +377,11 @@ internal sealed class LocalReplica : IReplicaHome
 
     private void SetProblem(Exception failure)
     {
-        Problem = failure.Message;
+        Problem = ResourceShortage.Explain(failure);
+        LacksResource = ResourceShortage.Of(failure) is not null;
         ProblemInCluster = failure switch
         {
+            _ when LacksResource => Problem,
             ReplicaStoreException store => store.WithoutFormatAdvice,
             BlockImageException { Error: BlockImageError.Missing } => $"{Image} does not exist",
             _ => failure.Message,

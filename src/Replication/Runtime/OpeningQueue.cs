@@ -23,6 +23,11 @@ internal static class OpeningQueue
                 work, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)
                 .ConfigureAwait(false);
         }
+        catch (TaskSchedulerException)
+        {
+            // No thread can be started, and the replica would wait for this work for ever.
+            await Task.Run(work).ConfigureAwait(false);
+        }
         finally
         {
             _ = turns.Release();

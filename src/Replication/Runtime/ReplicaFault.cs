@@ -29,6 +29,7 @@ internal static class ReplicaFaults
     /// <summary>Files could not be opened.</summary>
     public static ReplicaFault Of(Exception failure) => failure switch
     {
+        _ when ResourceShortage.Of(failure) is not null => ReplicaFault.None,
         ReplicaStoreException { Error: ReplicaStoreError.WrongSize, OffsetBytes: < 0 } =>
             ReplicaFault.FileMissing,
         ReplicaStoreException store => Of(store.Error),

@@ -257,13 +257,12 @@ public sealed class ReplicaFiles : IDisposable
 
     private static string PointToLive(string image, Incarnation incarnation, string directory)
     {
-        Directory.CreateDirectory(directory);
         string file = ReplicaLiveFile.PathIn(directory, incarnation);
         string pointer = ReplicaFormat.LivePath(image);
         string? former = new FileInfo(pointer).LinkTarget;
         if (former != file)
         {
-            if (former is not null)
+            if (former is not null && Directory.Exists(directory))
             {
                 File.Delete(file); // A page that is left here knows nothing of what was written meanwhile.
             }
@@ -274,9 +273,15 @@ public sealed class ReplicaFiles : IDisposable
 
         // Create the file here, which is not possible through the symlink. An empty file is not a live page
         // yet.
-        using (new FileStream(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite))
+        try
         {
+            Directory.CreateDirectory(directory);
+            new FileStream(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite).Dispose();
             return file;
+        }
+        catch (IOException full) when (full.HResult == Errno.ENOSPC)
+        {
+            throw ReplicaLiveFile.NoSpace(file, -Errno.ENOSPC);
         }
     }
 }

@@ -60,7 +60,7 @@ internal static class ReplicaGrowth
             using FileHandle live = FileHandle.Open(page, FileAccess.ReadWrite);
             int result = live.Reserve(0, LivePageLayout.BytesOf(MetadataState.RegionsOf(sizeBytes)));
             return new ReplicaRoom(
-                former, result < 0 ? $"no space for {page}: {Errno.Describe(result)}" : null);
+                former, result < 0 ? ReplicaLiveFile.NoSpace(page, result).Message : null);
         }
         catch (IOException failure)
         {

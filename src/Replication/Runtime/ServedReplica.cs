@@ -65,6 +65,9 @@ public sealed class ServedReplica : IReplicaOwner
     /// <summary>Why it is, or recently was, closed; null if all is well.</summary>
     public string? Problem => Replica.ProblemInCluster;
 
+    /// <inheritdoc cref="LocalReplica.LacksResource"/>
+    public bool LacksResource => Replica.LacksResource;
+
     /// <summary>The kind of problem.</summary>
     public ReplicaFault Fault => Replica.Fault;
 

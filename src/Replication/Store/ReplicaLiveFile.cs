@@ -1,5 +1,5 @@
+using Ublk.Uring;
 using Ublk.Uring.Native;
-using Ublk.Wire.Blocks;
 using Ublk.Wire.Ids;
 
 namespace Ublk.Replication.Store;
@@ -52,6 +52,13 @@ public sealed class ReplicaLiveFile : IDisposable
         using FileHandle file = FileHandle.Open(path, FileAccess.Read);
         return new ReplicaLiveFile(path, MemoryMapping.Open(file, 0, length, writable: false));
     }
+
+    /// <summary>The failure to reserve a page. It blames the run directory, not the replica's disk.</summary>
+    /// <param name="path">The page's file, or the link to it.</param>
+    /// <param name="result">−errno.</param>
+    internal static ShortageException NoSpace(string path, int result) => new(
+        $"the run directory has no space for {TargetOf(path)}: {Errno.Describe(result)}; free space in its " +
+        "filesystem");
 
     /// <summary>Whether a process writes to the page. Copies of a replica share one page.</summary>
     public static bool IsInUse(string directory, Incarnation incarnation)
@@ -138,7 +145,7 @@ public sealed class ReplicaLiveFile : IDisposable
         int result = Math.Min(
             change(_inMemory!, LivePageLayout.FirstAreaAt + Kept, Bytes),
             change(_inMemory!, LivePageLayout.SecondAreaAt + Kept, Bytes));
-        return result < 0 ? $"no space for {_path}: {Errno.Describe(result)}" : null;
+        return result < 0 ? NoSpace(_path, result).Message : null;
     }
 
     private static string TargetOf(string path) =>
@@ -165,13 +172,13 @@ public sealed class ReplicaLiveFile : IDisposable
             return MemoryMapping.Open(handle, 0, lengthBytes, writable: true);
         }
 
+        ShortageException full = NoSpace(path, result);
         file.SetLength(before);
         if (before == 0)
         {
-            File.Delete(path);
+            File.Delete(TargetOf(path));
         }
 
-        throw new IOException(
-                $"no space for {path} ({ByteSize.Rounded(lengthBytes)}): {Errno.Describe(result)}");
+        throw full;
     }
 }

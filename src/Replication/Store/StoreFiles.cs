@@ -37,7 +37,7 @@ internal static class StoreFiles
                 $"{path} does not exist: {image} is not a replica",
                 "to make it one, see qublk replica format --help")
             : new ReplicaStoreException(ReplicaStoreError.Failed,
-                $"cannot open {path}: {Errno.Describe(result)}");
+                $"cannot open {path}: {Errno.Describe(result)}") { HResult = -result };
     }
 
     /// <summary>Reads both superblock copies and returns a valid one.</summary>

@@ -40,6 +40,10 @@ public static class Errno
     public const int EISDIR = 21;
     /// <summary>Invalid argument.</summary>
     public const int EINVAL = 22;
+    /// <summary>Too many open files in the system.</summary>
+    public const int ENFILE = 23;
+    /// <summary>Too many open files in the process.</summary>
+    public const int EMFILE = 24;
     /// <summary>The file does not know this ioctl.</summary>
     public const int ENOTTY = 25;
     /// <summary>No space left on device.</summary>

@@ -125,8 +125,13 @@ public sealed unsafe class MemoryMapping : SafeHandle
         long lengthBytes, int protection, int flags, int fd, long offset, string what)
     {
         nint address = Libc.Map(0, (nuint)lengthBytes, protection, flags, fd, offset);
-        return address == -1
-            ? throw new SystemCallException($"map {lengthBytes} bytes of {what}", Libc.LastError)
-            : new MemoryMapping(address, (nuint)lengthBytes);
+        if (address != -1)
+        {
+            return new MemoryMapping(address, (nuint)lengthBytes);
+        }
+
+        var failure = new SystemCallException($"map {lengthBytes} bytes of {what}", Libc.LastError);
+        throw failure.Number == Errno.EAGAIN
+            ? new ShortageException(ResourceShortage.OfLockedMemory) : failure;
     }
 }

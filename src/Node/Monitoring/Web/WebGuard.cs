@@ -106,7 +106,7 @@ internal sealed class WebGuard(WebOptions options, ILogger log, TimeProvider tim
             // The route's headers describe a reply that will not come.
             response.Clear();
             Protect(response.Headers);
-            return Problems.Of(failure) ?? DefectOf(failure);
+            return Problems.Of(failure, options.Stopping.IsCancellationRequested) ?? DefectOf(failure);
         }
     }
 

@@ -17,6 +17,9 @@ internal sealed record WebCredentials(SslStreamCertificateContext Certificate, C
 internal sealed record WebOptions(IPEndPoint Listen, Func<WebCredentials?>? Credentials)
     : ListenerOptions(Listen)
 {
+    /// <summary>Cancelled when the daemon begins to stop its parts.</summary>
+    public CancellationToken Stopping { get; init; }
+
     /// <summary>Time for making a reply, and for the client to take it.</summary>
     public TimeSpan ReplyLimit { get; init; } = TimeSpan.FromSeconds(60);
 }

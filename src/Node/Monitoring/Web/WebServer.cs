@@ -50,7 +50,10 @@ internal sealed class WebServer : IAsyncDisposable
             return null;
         }
 
-        var options = new WebOptions(listen, IPAddress.IsLoopback(listen.Address) ? null : Credentials);
+        var options = new WebOptions(listen, IPAddress.IsLoopback(listen.Address) ? null : Credentials)
+        {
+            Stopping = services.Context.Stopping,
+        };
         return await StartAsync(options, routes, services.Context.Logs, services.Context.Time);
 
         WebCredentials? Credentials() => services.Host.Runtime is { } node
