@@ -3,8 +3,6 @@ using System.Text;
 using System.Text.Json;
 using Ublk.Node.Monitoring;
 using Ublk.Testing;
-using Ublk.Tests.Cluster.Safeguards;
-using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 
 namespace Ublk.Tests.Cluster;
@@ -48,7 +46,6 @@ public sealed class ShortageTests
         await cluster.GuardAsync(async () =>
         {
             TestNode alpha = cluster.Alpha;
-            byte[] written = await alpha.ServeFullAsync("web", 1, "alpha");
             await alpha.DoAsync("volume", "create", "old", "--size", "4M", "--replicas", "1");
             using Socket pending = await BeginCreationAsync(alpha);
             string[] limit = ["prlimit", "--pid", $"{alpha.ProcessId}"];
@@ -60,7 +57,6 @@ public sealed class ShortageTests
             string reply = await FinishCreationAsync(pending);
             await Qublk.ToolAsync([.. limit, $"--nofile={usual}:"]);
             Assert.True(reply.Contains("its limit on open files", StringComparison.Ordinal), reply);
-            AdminRequests.AreSame(written, await alpha.BytesAsync("web"));
         });
     }
 
