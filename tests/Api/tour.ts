@@ -152,6 +152,7 @@ async function snapshots() {
   await ok(() => api.DELETE("/v1/readings/{reading}", { params: { path: { reading: cut.id } } }));
   await ok(() => api.POST("/v1/volumes/{name}/detach", { ...copy, body: {} }));
   await finish(() => api.POST("/v1/rollbacks", { body: { snapshots: ["copy@first"], skipsUndo: true } }));
+  await ok(() => api.POST("/v1/volumes/{name}/snapshots/{snapshot}/keep", first));
   await ok(() => api.DELETE("/v1/volumes/{name}/snapshots/{snapshot}", first));
   await schedules(copy);
   const { revision } = await ok(() => api.GET("/v1/watch"));

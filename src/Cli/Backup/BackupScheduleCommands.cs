@@ -33,7 +33,7 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
                 (session, volume) => ChangeAsync(session, volume, schedule: null)),
         }.AsksDaemon();
 
-    private async Task<int> ChangeAsync(
+    private static async Task<int> ChangeAsync(
         AdminSession session, string volume, BackupScheduleSettings? schedule)
     {
         VolumeView? before = await Idempotency.FindAsync(

@@ -95,7 +95,7 @@ internal static class ImageFiles
         ".qcow" => ["qcow", "qcow2"],
         ".vhd" => ["vpc"],
         ".hds" => ["parallels"],
-        ['.', .. var driver] when QemuImage.Drivers.Contains(driver) => [driver],
+        ['.', .. var driver] when QemuImage.Drivers.Contains(driver, StringComparer.Ordinal) => [driver],
         _ => [],
     };
 }

@@ -104,7 +104,8 @@ internal sealed class ImageMount(TimeProvider time) : IAsyncDisposable
         (await IsPrivateAsync(parent) || await IsBehindPrivateFolderAsync(parent));
 
     private async Task<bool> IsPrivateAsync(string folder) =>
-        (File.GetUnixFileMode(folder) & (UnixFileMode.GroupExecute | UnixFileMode.OtherExecute)) == 0 &&
+        (File.GetUnixFileMode(folder) & (UnixFileMode.GroupExecute | UnixFileMode.OtherExecute)) ==
+            UnixFileMode.None &&
         await _programs.RunAsync("stat", "--format=%u", folder) == "0";
 
     // The image's user numbers mean other people on this host. So its top directory is closed before

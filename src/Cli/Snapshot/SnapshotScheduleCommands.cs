@@ -24,7 +24,7 @@ internal sealed class SnapshotScheduleCommands(CompletionNames names)
         Description = $"Keep one snapshot for each of the last N {periods}", HelpName = "N",
     };
 
-    private async Task<int> ChangeAsync(
+    private static async Task<int> ChangeAsync(
         AdminSession session, string volume, SnapshotScheduleSettings? schedule)
     {
         VolumeView? before = await session.BeforeAsync(

@@ -51,8 +51,7 @@ internal static class SnapshotTables
                     NameOf(one), $"{one.TakenAt:u}", string.Join(',', NodesOf(one).DefaultIfEmpty("-")),
                     Sizes.Format(one.SizeBytes),
                     Sizes.Format(one.OwnBytes), ValueWords.Of(one.Consistency),
-                    one.IsScheduled ? "scheduled" : one.ExpiresAt is null ? "manual" : "undo",
-                    StateOf(one) ?? "-",
+                    KindOf(one), StateOf(one) ?? "-",
                 }));
             output.Remark(NoBackup);
         }
@@ -163,6 +162,13 @@ internal static class SnapshotTables
 
     private static string Consistency(SnapshotView one) => one.Consistency == SnapshotConsistency.Frozen
         ? "consistent, as its filesystem was frozen" : "crash-consistent";
+
+    private static string KindOf(SnapshotView one) => one switch
+    {
+        { IsScheduled: true } => "scheduled",
+        { ExpiresAt: not null } => "undo",
+        _ => "manual",
+    };
 
     private static string? StateOf(SnapshotView one)
     {

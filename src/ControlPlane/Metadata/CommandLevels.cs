@@ -20,7 +20,9 @@ internal static class CommandLevels
         ChangeVolume { VerifiesEveryRead: not null } or ChangeVolume { IsConverted: not null } or
         CreateVolume { Policies.Scrub.IsNever: true } or SetPolicies { Policies.Scrub.IsNever: true } or
         ChangeStandby { Trouble: not null } or
-        BeginStandby { Standby.StoredTrouble: not null };
+        BeginStandby { Standby.StoredTrouble: not null } ||
+        (command is RecordSnapshots { Snapshots: { } all } &&
+            all.Any(one => one?.Snapshot?.ExpiresAt is not null));
 
     /// <summary>
     /// The command as it goes into the log of a cluster at some level. Below this release's level, what the

@@ -97,7 +97,8 @@ internal sealed class VolumeHook(
             EventKind kind = code == 0 ? EventKinds.Hook : EventKinds.HookFailed;
             string text = $"{what} {end}{(said == "" ? "" : "; its output is in its node's log")}";
             events.Add(kind, volume, text);
-            VolumeLog.Said(log, kind.LogLevel, volume, kind.Name, $"{what} {end}{said}");
+            string logged = $"{what} {end}{said}";
+            VolumeLog.Said(log, kind.LogLevel, volume, kind.Name, logged);
             return code == 0 ? null : text;
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null ||

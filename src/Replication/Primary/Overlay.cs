@@ -1,4 +1,5 @@
 using Ublk.Replication.State;
+using Ublk.Wire.Messages;
 
 namespace Ublk.Replication.Primary;
 
@@ -10,4 +11,10 @@ namespace Ublk.Replication.Primary;
 /// <param name="OffsetBytes">Start of the part.</param>
 /// <param name="LengthBytes">Length, at most 1 MiB.</param>
 internal readonly record struct Overlay(
-    int Source, ReplicaMask Holders, ulong Sequence, long OffsetBytes, int LengthBytes);
+    int Source, ReplicaMask Holders, ulong Sequence, long OffsetBytes, int LengthBytes)
+{
+    /// <summary>The piece with which its bytes are sent on.</summary>
+    public CopyChunk ChunkOf(in ReadReply reply) => new(
+        reply.Epoch, default, AnswerStatus.Ok, OffsetBytes, LengthBytes, default, reply.Crc32C,
+        CopyFlags.None);
+}

@@ -188,15 +188,10 @@ internal sealed partial class RegionCopy
     private void GiveUp(in CorruptBlock lost)
     {
         long offset = OffsetBytes + (long)lost.Block * Block;
-        var chunk = new CopyChunk(
-            default, default, AnswerStatus.Ok, offset,
-            (int)Math.Min(Block, OffsetBytes + LengthBytes - offset), new Sequence(Issued), lost.Checksum,
-            CopyFlags.ChecksumOnly);
+        CopyChunk chunk = lost.MarkerAt(offset, OffsetBytes + LengthBytes, Issued);
         _ = _found.Remove(lost.Block);
         ReplicaMask unaware = Everybody(lost.Block).Outside(Settled(lost.Block, lost.Checksum));
         _pushes += _owner.Push(this, chunk, default, unaware);
         _owner.NoteLost(this, offset);
     }
-
-    private readonly record struct CorruptBlock(int Block, uint Checksum);
 }

@@ -60,7 +60,6 @@ internal sealed partial class RegionCopy
         _mendsSource = mendsSource;
     }
 
-    /// <summary>The region.</summary>
     public int Region { get; }
 
     /// <summary>Its start.</summary>
@@ -256,11 +255,8 @@ internal sealed partial class RegionCopy
     public void OnOverlay(in ReadReply reply, in IoBuffer payload)
     {
         Overlay overlay = _overlays[_nextOverlay - 1];
-        var chunk = new CopyChunk(
-            reply.Epoch, default, AnswerStatus.Ok, overlay.OffsetBytes, overlay.LengthBytes, Sequence.None,
-            reply.Crc32C, CopyFlags.None);
         ReplicaMask lacking = Targets.With(Source).Outside(overlay.Holders);
-        _pushes += _owner.Push(this, chunk, payload, lacking);
+        _pushes += _owner.Push(this, overlay.ChunkOf(reply), payload, lacking);
         StepWhenDone();
     }
 

@@ -89,7 +89,7 @@ public sealed class ExposureTests
         await cluster.Alpha.DoAsync(
             "replica", "format", $"{folder}/a.img", "--size", "1M", "--replica", "1",
             "--cluster", new string('1', 32), "--volume", new string('7', 32));
-        Assert.Contains($"{folder}/a.img", Directory.GetFiles(folder));
+        Assert.Contains($"{folder}/a.img", Directory.GetFiles(folder), StringComparer.Ordinal);
         Assert.All(Directory.GetFiles(folder), file =>
             Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(file)));
     }
@@ -140,7 +140,8 @@ public sealed class ExposureTests
             (await alpha.TypeAsync("volume add-replica db --node gamma")).Refused(1, "no encrypted disk");
             (await alpha.TypeAsync("volume add-replica db")).Done();
             await TestCluster.UntilInSyncAsync(alpha, "db");
-            Assert.DoesNotContain("gamma", TestCluster.HoldersOf(await cluster.ViewAsync("db")));
+            Assert.DoesNotContain(
+                "gamma", TestCluster.HoldersOf(await cluster.ViewAsync("db")), StringComparer.Ordinal);
             await cluster.AllHaveAsync("db", bytes);
 
             await alpha.DoAsync("snapshot", "create", "db", "--name", "one");

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 using static Ublk.Tests.Cluster.Snapshots.AdminRequests;

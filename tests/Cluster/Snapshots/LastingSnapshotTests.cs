@@ -58,11 +58,11 @@ public sealed class LastingSnapshotTests
         _ = await node.FillAsync("busy", 4, seed: 3);
         await cluster.Disks[0].LeaveAsync(FloorOf(node));
         await node.UntilLoggedAsync("snapshot-dropped: snapshot busy@auto-");
-        string[] left = [.. (await node.NamesAsync()).Where(name => !name.StartsWith("busy@"))];
+        string[] left = [.. (await node.NamesAsync()).Where(name => !name.Contains("busy@"))];
         Assert.Equal(3, left.Length);
         foreach (string name in left)
         {
-            AreSame(name.StartsWith("shared@") ? shared : still, await node.BytesAsync(name));
+            AreSame(name.Contains("shared@") ? shared : still, await node.BytesAsync(name));
         }
     });
 
@@ -100,7 +100,7 @@ public sealed class LastingSnapshotTests
                 Assert.Contains($"'qublk snapshot keep {volume}@undo-", said, StringComparison.Ordinal);
             }
 
-            string[] undo = [.. (await node.NamesAsync()).Where(name => name.Contains("@undo-")).Order()];
+            string[] undo = [.. (await node.NamesAsync()).Where(name => name.Contains("@undo-"))];
             await node.DoAsync("snapshot", "keep", undo[1]);
             await node.TerminateAsync();
             node.SetClock(TimeSpan.FromDays(6.9));
@@ -110,7 +110,7 @@ public sealed class LastingSnapshotTests
             node.SetClock(TimeSpan.FromDays(7.1));
             await node.StartAsync();
             await node.UntilLoggedAsync($"snapshot {undo[0]} on node alpha was deleted");
-            Assert.Equal(["gone@old", "kept@old", undo[1]], (await node.NamesAsync()).Order());
+            Assert.Equal(["gone@old", "kept@old", undo[1]], await node.NamesAsync(), StringComparer.Ordinal);
             AreSame(before, await node.BytesAsync(undo[1]));
         });
     }

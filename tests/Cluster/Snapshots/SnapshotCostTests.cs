@@ -2,7 +2,6 @@ using System.Diagnostics;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Replication.Snapshots;
-using Ublk.Testing;
 using Xunit;
 using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
 
@@ -32,7 +31,8 @@ public sealed class SnapshotCostTests
         ChangeMark mark = await TakeAsync(node, "first");
         await new ScatteredWrites(node.SocketOf("db"), "db", [Apart + Block]).WriteAsync();
         _ = await TakeAsync(node, "second");
-        Assert.DoesNotContain(".qchanges", node.SnapshotFiles().Select(Path.GetExtension));
+        Assert.DoesNotContain(
+            ".qchanges", node.SnapshotFiles().Select(Path.GetExtension), StringComparer.Ordinal);
         await AssertChangeAsync(node, "second", mark, new(Apart, Mebibyte), written: Apart + Block);
     });
 

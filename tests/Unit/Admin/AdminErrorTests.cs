@@ -99,6 +99,7 @@ public sealed class AdminErrorTests
         "POST /v1/nodes/a/cordon", "POST /v1/nodes/a/uncordon", "POST /v1/nodes/a/end-maintenance",
         "POST /v1/readings/r1/renew", $"POST /v1/volumes/web/fills/{Id}/end",
         "POST /v1/nodes/a/remove", "POST /v1/nodes/a/rotate", "POST /v1/volumes/web/scrub",
+        "POST /v1/volumes/web/snapshots/a/keep",
         "POST /v1/balance", "POST /v1/drills/allow", "POST /v1/drills/clean", "POST /v1/volumes/web/reserve",
         "POST /v1/jobs/1/cancel", "POST /v1/standbys/web/cancel-switch", "POST /v1/cluster/rotate",
         "POST /v1/services/a/pause", "POST /v1/services/a/resume",
@@ -117,7 +118,7 @@ public sealed class AdminErrorTests
                 .Replace("{drill}", "20260101-000000-abcd").Replace("{reading}", "r1").Replace("{fill}", Id)
                 .Replace("nodes/{name}", "nodes/a").Replace("volumes/{name}", "volumes/web")
                 .Replace("{disk}", "a").Replace("{schedule}", "a").Replace("{service}", "a")
-                .Replace("{name}", "web"));
+                .Replace("{snapshot}", "a").Replace("{name}", "web"));
         Assert.Equal(
             all.Order(StringComparer.Ordinal),
             s_orders.Keys.Concat(s_plain).Order(StringComparer.Ordinal), StringComparer.Ordinal);

@@ -55,8 +55,7 @@ internal sealed partial class FakeOperations
             SnapshotApi.Snapshot, call => FindAsync("snapshot", call.Volume, call[SnapshotName], call));
         routes.Map(
             SnapshotApi.DeleteSnapshot, call => FindAsync("delete", call.Volume, call[SnapshotName], call));
-        routes.Map(
-            SnapshotApi.KeepSnapshot, call => FindAsync("keep", call.Volume, call[SnapshotName], call));
+        routes.Map(SnapshotApi.KeepSnapshot, call => DoAsync("keep", Stored.Snapshots[0], call));
         ReadingView ReadingOf(string volume, string? snapshot) => new()
         {
             Id = "r1", Volume = volume, Snapshot = snapshot, Node = "b", TakenAt = Samples.Later,

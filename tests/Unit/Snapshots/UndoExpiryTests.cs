@@ -31,15 +31,18 @@ public sealed class UndoExpiryTests
             [.. UndoExpiry.DueIn(s_state, s_due), .. UndoExpiry.DueIn(s_state, s_due.AddYears(1))];
         ClusterState kept = ClusterMachine.Apply(s_state, new ChangeExpiry(s_key, null, null)).State;
         Assert.Equal([typeof(DeleteSnapshot), typeof(ChangeExpiry)], due.Select(one => one.GetType()));
-        Assert.All(due, one => Assert.Equal(
-            (CommandStatus.Done, CommandStatus.Refused),
-            (ClusterMachine.Apply(s_state, one).Answer.Status, ClusterMachine.Apply(kept, one).Answer.Status)));
+        foreach (ClusterCommand one in due)
+        {
+            Assert.Equal(CommandStatus.Done, ClusterMachine.Apply(s_state, one).Answer.Status);
+            Assert.Equal(CommandStatus.Refused, ClusterMachine.Apply(kept, one).Answer.Status);
+        }
     }
 
     [Fact]
     public void ItStaysWhileItsRollbackIsUnfinished()
     {
         var failed = new RestoreRecord("1", new(s_volume.Id, "source"), "db@source") { Problem = "damaged" };
-        Assert.Empty(UndoExpiry.DueIn(s_state with { Volumes = [s_volume with { Restore = failed }] }, s_due));
+        ClusterState state = s_state with { Volumes = [s_volume with { Restore = failed }] };
+        Assert.Empty(UndoExpiry.DueIn(state, s_due));
     }
 }
