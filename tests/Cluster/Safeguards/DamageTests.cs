@@ -21,6 +21,7 @@ public sealed class DamageTests
         await ImageFile.RotAsync(images[0]);
         (await alpha.AskAsync("volume", "scrub", "db")).Refused(7, "could not repair 4 KiB");
         await alpha.UntilEventAsync(EventKinds.ScrubNotRepaired);
+        _ = await alpha.TellsAsync("db", "checksums-off");
         await alpha.DoAsync("volume", "detach", "db");
         await cluster.RestartAllAsync();
 
@@ -34,7 +35,7 @@ public sealed class DamageTests
         (await alpha.AskAsync("snapshot", "create", "db", "--copies", "1")).Refused(6, "replicas differ");
         AreSame(bytes, ImageFile.BytesOf(images[1]));
         Assert.Equal("degraded", await HealthAsync(cluster));
-        _ = await alpha.TellsAsync("db", "scrub-not-repaired", "checksums-off");
+        _ = await alpha.TellsAsync("db", "scrub-not-repaired");
 
         await alpha.DoAsync("snapshot", "rollback", "db@good", "--yes", "--no-undo");
         await TestCluster.UntilVolumeAsync(
@@ -106,10 +107,10 @@ public sealed class DamageTests
         await Wait.UntilAsync(async () => await HealthAsync(cluster) == "degraded", () => "it is not stored");
         await cluster.RestartAllAsync();
         Assert.NotEqual(0, (await alpha.AskAsync("volume", "scrub", "db")).Code);
-        Assert.Equal("degraded", await HealthAsync(cluster));
+        await Wait.UntilAsync(async () => await HealthAsync(cluster) == "degraded", () => "it is forgotten");
 
         await alpha.DoAsync("snapshot", "rollback", "db@good", "--yes", "--no-undo");
-        Assert.Equal("detached", await HealthAsync(cluster));
+        await Wait.UntilAsync(async () => await HealthAsync(cluster) == "detached", () => "it is not mended");
         AreSame(bytes, await alpha.BytesAsync("db"));
     });
 

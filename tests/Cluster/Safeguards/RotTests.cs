@@ -1,4 +1,6 @@
 using System.Text.Json;
+using Ublk.Common;
+using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
 using Ublk.Testing.VhostUser;
@@ -33,7 +35,9 @@ public sealed class RotTests
 
         await ReadBesideRotAsync(async () =>
             Assert.Equal(StoredContent.Of(bytes), await StoredContent.OfAsync(alpha.SocketOf("db"), "db")));
-        await alpha.UntilEventAsync(EventKinds.BlockRepaired);
+
+        // The cluster's scrub may be quicker than the writer's own repair.
+        await alpha.UntilPrintedAsync("events --since 1h --node alpha --json", "-repaired\"");
 
         await alpha.DoAsync(
             "volume", "attach", "db", "--nvme", NvmeBed.Host, "--nvme-secret", "none", "--wait");
@@ -110,11 +114,15 @@ public sealed class RotTests
         AreSame(bytes, await alpha.BytesAsync("db@old"));
 
         // The read finds the damage and fails, unless the block is still hot and so repaired before it.
-        Exception? failure =
-            await Record.ExceptionAsync(async () => AreSame(bytes, await alpha.BytesAsync("db")));
-        Assert.True(failure is null or IOException, $"{failure}");
+        using AdminClient client = alpha.Client();
+        Exception? failure = await Record.ExceptionAsync(async () =>
+        {
+            await using SnapshotReading cut =
+                await client.OpenAsync(new() { Volume = "db", Node = "alpha", Local = true });
+            AreSame(bytes, await cut.BytesAsync());
+        });
+        Assert.True(failure is null or IOException or CommandException, $"{failure}");
         await cluster.AllHaveAsync("db", bytes);
-        AreSame(bytes, await alpha.BytesAsync("db"));
         await Wait.UntilAsync(() => ImageFile.BytesOf(copy).SequenceEqual(bytes));
     });
 
