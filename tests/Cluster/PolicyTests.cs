@@ -133,7 +133,7 @@ public sealed class PolicyTests
             }
 
             await third.DoAsync(
-                "volume", "attach", "db", "--takeover", "--holder", next.Name, "--yes", "--nbd");
+                "volume", "attach", "db", "--takeover", "--holder", next.Name, "--yes", "--writable");
             _ = await third.FillAsync("db", 1, seed: 2);
         });
     }

@@ -87,7 +87,7 @@ public sealed class ShortageTests
         await using TestCluster cluster = await TestCluster.PrepareAsync(nodes: 1, node =>
         {
             // What the runtime takes from a control group of 256 MiB.
-            node.Program = ["env", "DOTNET_GCHeapHardLimit=0xC000000", .. node.Program];
+            node.Program = ["env", "DOTNET_GCHeapHardLimit=C000000", .. node.Program];
             if (setting is not null)
             {
                 node.Settings["backlog"] = setting;

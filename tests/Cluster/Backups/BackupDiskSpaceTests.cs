@@ -40,7 +40,8 @@ public sealed class BackupDiskSpaceTests
 
             byte[] bytes = await node.FillAsync("db", 8, seed: 5);
             await FillAsync(disk, mount);
-            await node.DoAsync("backup", "schedule", "set", repository.Root, "db", "--keep-last", "1");
+            await node.DoAsync(
+                "backup", "schedule", "set", repository.Root, "db", "--keep-last", "1", "--yes");
             await Wait.UntilAsync(
                 () => Task.FromResult(node.ReadLog().Split("the scheduled backup of volume db").Length > 5),
                 () => "the schedule does not run a fifth time");

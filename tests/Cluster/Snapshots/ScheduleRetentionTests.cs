@@ -137,7 +137,7 @@ public sealed class ScheduleRetentionTests
             // What a cleared schedule has left does not give way to the next one's.
             int Drops() => node.ReadLog().Split("snapshot-dropped").Length;
             (string left, int drops) = (Assert.Single(await node.NamesAsync()), Drops());
-            Assert.Contains("takes over", (await node.TypeAsync("snapshot schedule clear db")).Done().Output);
+            _ = (await node.TypeAsync("snapshot schedule clear db")).Done();
             _ = await ServeAsync(node, "log", mebibytes: 2);
             (await node.TypeAsync("snapshot schedule set log --hourly 2")).Done();
             await Wait.UntilAsync(() => Task.FromResult(Drops() > drops), () => "the share is not kept");

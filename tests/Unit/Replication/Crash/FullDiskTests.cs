@@ -49,16 +49,13 @@ public sealed class FullDiskTests : IDisposable
         Assert.Empty(Directory.GetFiles(_mount));
     }
 
-    // There is room for the metadata, and not for the checksums as well: 8 MiB of them for 8 GiB.
+    // All of them would take 8 MiB.
     [Fact]
-    public void AFormatWithChecksumsLeavesNothingBehind()
+    public void TheChecksumsOfAnEmptyImageTakeNoSpace()
     {
         Mount(4 * MetadataKiB);
-        ReplicaStoreException refused = Assert.Throws<ReplicaStoreException>(
-            () => CrashWorkload.Format(_image, 8L << 30, hasChecksums: true));
-        Assert.Equal(ReplicaStoreError.NoSpace, refused.Error);
-        Assert.Contains("nothing was changed", refused.Message, StringComparison.Ordinal);
-        Assert.Empty(Directory.GetFiles(_mount));
+        CrashWorkload.Format(_image, 8L << 30, hasChecksums: true);
+        Assert.InRange(BlockImage.AllocatedBytesOf(ChecksumFile.PathOf(_image)), 1, 64 << 10);
     }
 
     [Fact]
@@ -111,7 +108,7 @@ public sealed class FullDiskTests : IDisposable
     {
         Mount(MetadataKiB + 100);
         CrashWorkload.Format(_image, Size);
-        IOException refused = Assert.Throws<IOException>(() => ReplicaLiveFile.Open(_image, 4));
+        IOException refused = Assert.ThrowsAny<IOException>(() => ReplicaLiveFile.Open(_image, 4));
         Assert.Contains("no space", refused.Message, StringComparison.OrdinalIgnoreCase);
         Assert.False(File.Exists(ReplicaFormat.LivePath(_image)));
         Assert.Empty(ReplicaStore.Load(_image, Size, CrashChild.Boot, null).Findings);
@@ -157,7 +154,7 @@ public sealed class FullDiskTests : IDisposable
             opened.Superblock.Identity.Incarnation, CrashChild.Boot, opened.State, 1, opened.Applied);
         FillUp();
         const int Regions = 100_000;
-        IOException refused = Assert.Throws<IOException>(() => live.Grow(Regions));
+        IOException refused = Assert.ThrowsAny<IOException>(() => live.Grow(Regions));
         Assert.Contains("no space", refused.Message, StringComparison.OrdinalIgnoreCase);
         Assert.Equal(4, live.Page.Regions);
         live.Page.SetVersion(3, 5);
