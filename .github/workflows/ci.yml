@@ -74,6 +74,9 @@ jobs:
       - uses: actions/setup-dotnet@v5
         with:
           dotnet-version: ${{ needs.plan.outputs.sdk }}
+      - uses: actions/setup-node@v6
+        with:
+          node-version-file: tests/Api/package.json
       # It installs Kubernetes, Helm and actionlint.
       - uses: mamba-org/setup-micromamba@v2
         with:

@@ -62,10 +62,9 @@ prereq_install() {
     "${apt[@]}" update && "${apt[@]}" install --no-install-recommends "$@"
 }
 
-# need_dotnet MAJOR: the .NET SDK comes from its vendor or the distribution, so it is not installed
-# here; any SDK of that major version or a later one will do.
+# The .NET SDK comes from its vendor or the distribution, so it is not installed here.
 need_dotnet() {
-    local major=$1 newest
+    local major=11 newest
     local advice="Install it (https://learn.microsoft.com/dotnet/core/install) and put it on PATH"
     command -v dotnet >/dev/null || prereq_fail "the .NET SDK $major is missing. $advice"
     # From / so that the checkout's global.json does not hide what is installed.

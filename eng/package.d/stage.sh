@@ -71,7 +71,7 @@ stage_source_links() {
 
 # The notices for the code of others in the .NET runtime, which is linked into the program.
 stage_notices() {
-    need_dotnet 10
+    need_dotnet
     local home
     home=$(dirname "$(realpath "$(command -v dotnet)")")
     [[ -r $home/ThirdPartyNotices.txt ]] ||

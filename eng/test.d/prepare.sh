@@ -24,7 +24,7 @@ build() {
 # build_projects ANALYZERS PROJECT...
 build_projects() {
     local project usual=90 how=without
-    need_dotnet 10
+    need_dotnet
     export -f compile
     if [[ $1 == true ]]; then usual=150 how=with; fi
     for project in "${@:2}"; do
@@ -47,7 +47,14 @@ build_need() {
             # shellcheck disable=SC2016 # for the inner shell
             build bash -c 'eng/released 044a288 || (($? == 77))'
             ;;
-        *) npm ci --prefix "${1%/package.json}" --ignore-scripts --no-audit --no-fund --loglevel error >/dev/null ;;
+        *)
+            # Debian's is too old, and npm itself refuses an older one.
+            if ! command -v npm >/dev/null; then
+                echo 'Node.js 26 is missing. Install it (https://nodejs.org) and put it on PATH'
+                return 1
+            fi
+            npm ci --prefix "${1%/package.json}" --ignore-scripts --no-audit --no-fund --loglevel error >/dev/null
+            ;;
     esac
 }
 

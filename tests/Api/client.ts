@@ -5,7 +5,7 @@ import https from "node:https";
 import { createInterface } from "node:readline";
 import { buffer } from "node:stream/consumers";
 import createClient from "openapi-fetch";
-import { checkReply, checkRequest, operationOf, roleOf, type Operation } from "./contract.js";
+import { checkReply, checkRequest, operationOf, roleOf, type Operation } from "./contract.ts";
 import type { paths } from "./obj/api.js";
 
 export const roles = ["read", "operate", "administer"] as const;

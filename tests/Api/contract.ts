@@ -14,7 +14,7 @@ export type Operation = {
 };
 
 export const document = JSON.parse(
-  readFileSync(new URL("../../../src/Node/Admin/openapi.json", import.meta.url), "utf8"));
+  readFileSync(new URL("../../src/Node/Admin/openapi.json", import.meta.url), "utf8"));
 
 const validator = new Validator();
 const verdict = await validator.validate(structuredClone(document));

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { createHash, randomBytes } from "node:crypto";
 import { setTimeout } from "node:timers/promises";
 import { brotliDecompressSync } from "node:zlib";
-import { connect, roles, type Doors } from "./client.js";
-import { checkAllWereCalled, document } from "./contract.js";
+import { connect, roles, type Doors } from "./client.ts";
+import { checkAllWereCalled, document } from "./contract.ts";
 import type { components } from "./obj/api.js";
 
 type Schemas = components["schemas"];

@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using MessagePack;
-using static MessagePack.MessagePackPrimitives;
 
 namespace Ublk.Wire.Messages;
 
@@ -39,7 +38,7 @@ public ref partial struct FieldReader
     /// <summary>Reads true or false.</summary>
     public bool Boolean()
     {
-        DecodeResult result = MessagePackPrimitives.TryReadBool(
+        DecodeResult result = MessagePackPrimitives.TryReadBoolean(
             _bytes[_position..], out bool value, out int size);
         return Accept(result, size, ProtocolErrorReason.WrongType) && value;
     }
@@ -50,7 +49,7 @@ public ref partial struct FieldReader
     {
         int start = _position;
         DecodeResult result = MessagePackPrimitives.TryReadStringHeader(
-            _bytes[_position..], out uint length, out int size);
+            _bytes[_position..], out int length, out int size);
         if (!Accept(result, size, ProtocolErrorReason.WrongType))
         {
             return default;
@@ -64,12 +63,12 @@ public ref partial struct FieldReader
 
         if (_bytes.Length - _position < length)
         {
-            NeedMore((int)length, followingCount: _knownCount - _readCount);
+            NeedMore(length, followingCount: _knownCount - _readCount);
             return default;
         }
 
-        ReadOnlySpan<byte> text = _bytes.Slice(_position, (int)length);
-        _position += (int)length;
+        ReadOnlySpan<byte> text = _bytes.Slice(_position, length);
+        _position += length;
         if (!MessageText.IsAllowed(text))
         {
             Fail(ProtocolErrorReason.BadText, start);
@@ -138,15 +137,15 @@ public ref partial struct FieldReader
     private int ArrayHeader(ProtocolErrorReason mismatch)
     {
         DecodeResult result = MessagePackPrimitives.TryReadArrayHeader(
-            _bytes[_position..], out uint count, out int size);
-        return Accept(result, size, mismatch) ? (int)Math.Min(count, int.MaxValue) : 0;
+            _bytes[_position..], out int count, out int size);
+        return Accept(result, size, mismatch) ? count : 0;
     }
 
     private int BinHeader(int maxBytes, ProtocolErrorReason tooLong)
     {
         int start = _position;
         DecodeResult result = MessagePackPrimitives.TryReadBinHeader(
-            _bytes[_position..], out uint length, out int size);
+            _bytes[_position..], out int length, out int size);
         if (!Accept(result, size, ProtocolErrorReason.WrongType))
         {
             return 0;
@@ -158,6 +157,6 @@ public ref partial struct FieldReader
             return 0;
         }
 
-        return (int)length;
+        return length;
     }
 }

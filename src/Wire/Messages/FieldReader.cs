@@ -1,18 +1,16 @@
 using System.Buffers.Binary;
-using static MessagePack.MessagePackPrimitives;
+using MessagePack;
 
 namespace Ublk.Wire.Messages;
 
 /// <summary>
 /// Reads the fields of one message from contiguous bytes. Reading stops at the first truncated or invalid
 /// field, and every later field reads as zero, so a decoder needs no branches and checks once at the end.
-/// Integers are decoded here because the MessagePack package throws on negative ones.
 /// </summary>
 public ref partial struct FieldReader
 {
-    // MessagePack type bytes: positive fixint, fixarray, uint8 to uint64, int8 to int64, negative fixint.
-    private const byte LastOwn = 0x7f, FirstArray = 0x90, FirstUnsigned = 0xcc, FirstSigned = 0xd0;
-    private const byte LastSigned = 0xd3, FirstNegative = 0xe0;
+    // MessagePack type bytes: positive fixint, fixarray, uint8.
+    private const byte LastOwn = 0x7f, FirstArray = 0x90, FirstUnsigned = 0xcc;
 
     private ReadOnlySpan<byte> _bytes;
     private int _position;
@@ -161,58 +159,18 @@ public ref partial struct FieldReader
 
     private ulong Integer(ulong max, ProtocolErrorReason mismatch)
     {
-        int start = _position;
-        if (start >= _bytes.Length)
+        ReadOnlySpan<byte> rest = _bytes[_position..];
+        DecodeResult result = MessagePackPrimitives.TryReadUInt64(rest, out ulong value, out int size);
+        bool isNegative = result == DecodeResult.TokenMismatch &&
+            MessagePackPrimitives.TryReadInt64(rest, out _, out _) == DecodeResult.Success;
+        if (isNegative || (result == DecodeResult.Success && value > max))
         {
-            NeedMore(1, followingCount: _knownCount - _readCount - 1);
+            Fail(ProtocolErrorReason.OutOfRange, _position);
             return 0;
         }
 
-        ulong value = _bytes[start];
-        int size = 1;
-        if (value is >= FirstUnsigned and <= LastSigned)
-        {
-            // Signed and unsigned types each have consecutive codes: 1, 2, 4 and 8 bytes, big-endian.
-            size += 1 << (int)(value & 3);
-            if (_bytes.Length - start < size)
-            {
-                NeedMore(size, followingCount: _knownCount - _readCount - 1);
-                return 0;
-            }
-
-            bool isSigned = value >= FirstSigned;
-            value = BigEndian(_bytes.Slice(start + 1, size - 1));
-            if (isSigned && value >> (8 * (size - 1) - 1) != 0)
-            {
-                Fail(ProtocolErrorReason.OutOfRange, start);
-                return 0;
-            }
-        }
-        else if (value > LastOwn)
-        {
-            bool isNegative = value >= FirstNegative;
-            Fail(isNegative ? ProtocolErrorReason.OutOfRange : mismatch, start);
-            return 0;
-        }
-
-        if (value > max)
-        {
-            Fail(ProtocolErrorReason.OutOfRange, start);
-            return 0;
-        }
-
-        _position = start + size;
-        _readCount++;
-        return value;
+        return Accept(result, size, mismatch) ? value : 0;
     }
-
-    private static ulong BigEndian(ReadOnlySpan<byte> bytes) => bytes.Length switch
-    {
-        1 => bytes[0],
-        2 => BinaryPrimitives.ReadUInt16BigEndian(bytes),
-        4 => BinaryPrimitives.ReadUInt32BigEndian(bytes),
-        _ => BinaryPrimitives.ReadUInt64BigEndian(bytes),
-    };
 
     private bool Accept(DecodeResult result, int size, ProtocolErrorReason mismatch)
     {

@@ -26,7 +26,7 @@ public ref struct FieldWriter : IFieldSink
     internal void ArrayHeader(int count)
     {
         Span<byte> rest = _destination[_position..];
-        Advance(MessagePackPrimitives.TryWriteArrayHeader(rest, (uint)count, out int size), size);
+        Advance(MessagePackPrimitives.TryWriteArrayHeader(rest, count, out int size), size);
     }
 
     /// <summary>Writes an integer.</summary>
@@ -36,7 +36,7 @@ public ref struct FieldWriter : IFieldSink
     public void Integer(ulong value, ulong max, string name = "")
     {
         Require(value <= max);
-        Advance(MessagePackPrimitives.TryWrite(_destination[_position..], value, out int size), size);
+        Advance(MessagePackPrimitives.TryWriteUInt64(_destination[_position..], value, out int size), size);
     }
 
     /// <inheritdoc/>
@@ -70,7 +70,7 @@ public ref struct FieldWriter : IFieldSink
 
     /// <inheritdoc/>
     public void Boolean(bool value, string name = "") =>
-        Advance(MessagePackPrimitives.TryWrite(_destination[_position..], value, out int size), size);
+        Advance(MessagePackPrimitives.TryWriteBoolean(_destination[_position..], value, out int size), size);
 
     /// <inheritdoc/>
     /// <exception cref="InvalidOperationException">
@@ -80,8 +80,7 @@ public ref struct FieldWriter : IFieldSink
     {
         Require(text.Length <= maxBytes && MessageText.IsAllowed(text));
         Advance(
-            MessagePackPrimitives.TryWriteStringHeader(
-                _destination[_position..], (uint)text.Length, out int size),
+            MessagePackPrimitives.TryWriteStringHeader(_destination[_position..], text.Length, out int size),
             size);
         Advance(text.TryCopyTo(_destination[_position..]), text.Length);
     }

@@ -16,7 +16,7 @@ public sealed class GeneratedClientTests
     public async Task ATypeScriptClientCallsEveryOperation()
     {
         Assert.SkipUnless(Directory.Exists(Path.Combine(s_folder, "node_modules")),
-            "the generated client needs nodejs and its packages: npm ci --prefix tests/Api");
+            "the generated client needs Node.js and its packages: npm ci --prefix tests/Api");
         _ = await RunAsync("npm", "run", "build", "--prefix", s_folder, "--no-update-notifier");
         await using TestCluster cluster = await TestCluster.PrepareAsync(4, node =>
         {
@@ -35,7 +35,7 @@ public sealed class GeneratedClientTests
                 .Select(key => new { key.Hash, cert = key.CertificatePem, key = key.KeyPem }),
         }, JsonSerializerOptions.Web);
         await cluster.GuardAsync(async () => Assert.EndsWith(
-            "leave: done\n", await RunAsync("node", Path.Combine(s_folder, "obj", "tour.js"), scene)));
+            "leave: done\n", await RunAsync("node", Path.Combine(s_folder, "tour.ts"), scene)));
     }
 
     private static async Task<string> RunAsync(params string[] command) =>

@@ -57,9 +57,9 @@ public sealed class NuGetTests : IDisposable
         using ZipArchive files = ZipFile.OpenRead(package);
         using ZipArchive symbols = ZipFile.OpenRead(Path.ChangeExtension(package, "snupkg"));
         Assert.All(
-            ["README.md", "LICENSE", $"lib/net10.0/{name}.dll", $"lib/net10.0/{name}.xml"],
+            ["README.md", "LICENSE", $"lib/net11.0/{name}.dll", $"lib/net11.0/{name}.xml"],
             file => Assert.NotNull(files.GetEntry(file)));
-        Assert.NotNull(symbols.GetEntry($"lib/net10.0/{name}.pdb"));
+        Assert.NotNull(symbols.GetEntry($"lib/net11.0/{name}.pdb"));
     }
 
     // Returns the command that starts the sample.
@@ -72,7 +72,7 @@ public sealed class NuGetTests : IDisposable
             cp '{Checkout.Root}/docs/samples/{sample}.cs' Program.cs
             dotnet build --no-restore -warnaserror -warnnotaserror:NU1900,NU1905
             """, isUser: true);
-        return ["dotnet", Path.Combine(_home.FullName, sample, $"bin/Debug/net10.0/{sample}.dll")];
+        return ["dotnet", Path.Combine(_home.FullName, sample, $"bin/Debug/net11.0/{sample}.dll")];
     }
 
     private async Task<Outcome> RunAsync(string script, bool isUser)

@@ -117,7 +117,7 @@ public sealed class TierTests
 
     private static string[] MethodsOf(string suite, string[] options)
     {
-        string program = Repository.Full($"tests/{suite}/bin/Release/net10.0/Ublk.Tests.{suite}.dll");
+        string program = Repository.Full($"tests/{suite}/bin/Release/net11.0/Ublk.Tests.{suite}.dll");
         Assert.True(File.Exists(program), $"{suite} is not built; run: eng/test --ci --filter TierTests");
         Assert.Equal(0, TestProcess.Run(
             "dotnet", out string listed, [program, "-noColor", "-list", "methods/json", .. options]));

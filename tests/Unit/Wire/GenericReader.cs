@@ -26,7 +26,7 @@ internal static class GenericReader
         int depth = 1;
         while (depth > 0)
         {
-            int start = (int)reader.Consumed;
+            int start = (int)reader.BytesConsumed;
             bool isInteger = reader.NextMessagePackType == MessagePackType.Integer;
             ulong value = 0;
             depth--;
@@ -43,7 +43,7 @@ internal static class GenericReader
                 reader.Skip();
             }
 
-            tokens.Add(new Token(start, (int)reader.Consumed - start, isInteger, value));
+            tokens.Add(new Token(start, (int)reader.BytesConsumed - start, isInteger, value));
         }
 
         return tokens;
@@ -74,7 +74,7 @@ internal static class GenericReader
                 text.Append(CultureInfo.InvariantCulture, $"\"{reader.ReadString()}\"");
                 break;
             default:
-                long length = reader.ReadBytes()!.Value.Length;
+                long length = reader.ReadBinary().Length;
                 text.Append(CultureInfo.InvariantCulture, $"bin {length}");
                 break;
         }
