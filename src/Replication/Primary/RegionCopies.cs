@@ -316,7 +316,7 @@ internal sealed class RegionCopies
     }
 
     private static bool Needs(RegionCopy copy, int place) =>
-        copy.Source == place || copy.Targets.Has(place) || copy.Rescuer == place;
+        copy.MustBeRead(place) || copy.Targets.Has(place) || copy.Rescuer == place;
 
     private RequestId Ask(RegionCopy copy, int place, QuestionKind kind, Piece? piece = null)
     {

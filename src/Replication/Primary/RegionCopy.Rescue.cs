@@ -20,7 +20,7 @@ internal sealed partial class RegionCopy
 
     private readonly List<CorruptBlock> _corrupt = [];
     private readonly Dictionary<int, int> _authorityOf = [];
-    private readonly Dictionary<int, byte[]> _found = [];
+    private readonly Dictionary<CorruptBlock, byte[]> _found = []; // A write changes the checksum.
     private ReplicaMask _authorities;
     private ReplicaMask _tried;
     private ReplicaMask _overlayTried;
@@ -88,7 +88,7 @@ internal sealed partial class RegionCopy
     private void FindCorrupt()
     {
         _corrupt.Clear();
-        _rescued = 0;
+        (_rescued, _tried) = (0, default);
         for (int block = 0; block < Blocks; block++)
         {
             if (IsCorrupt(block, out uint checksum) &&
@@ -107,7 +107,7 @@ internal sealed partial class RegionCopy
     private ReplicaMask Settled(int block, uint checksum)
     {
         ReplicaMask settled = default;
-        bool isFound = _found.TryGetValue(block, out byte[]? found);
+        bool isFound = _found.TryGetValue(new(block, checksum), out byte[]? found);
         foreach (int place in Targets.With(Source))
         {
             bool isSettled = !_digests.IsUnread(place) && !MustWriteAnew(place) && (isFound
@@ -165,6 +165,13 @@ internal sealed partial class RegionCopy
         ReadOnlySpan<byte> bytes = chunk.PayloadBytes > 0 ? payload.Span : new byte[chunk.LengthBytes];
         bool isRight = BlockChecksum.Of(bytes) == lost.Checksum;
         bool isVouchedFor = _owner.Equivalents(this).Has(Rescuer) && !UnverifiedAt(Rescuer).Has(lost.Block);
+        if (!isRight && isVouchedFor && !(Targets | _authorities).Has(Rescuer))
+        {
+            // It was not compared, so its bytes may be old or unverified. The round begins again with it.
+            _authorities = _authorities.With(Rescuer);
+            (_rounds, _wanted, _rescued, isVouchedFor) = (_rounds - 1, default, _corrupt.Count, false);
+        }
+
         if (!isRight && !isVouchedFor)
         {
             _pushes += _owner.Push(this, chunk, payload, default);
@@ -174,12 +181,10 @@ internal sealed partial class RegionCopy
 
         byte[] digest = new byte[Digest.SizeBytes];
         BlockDigest.Put(bytes, digest);
-        _found[lost.Block] = digest;
+        _found[lost] = digest;
         ReplicaMask lacking = Everybody(lost.Block).Outside(Settled(lost.Block, lost.Checksum));
         _owner.EndBlocks(this);
-        Rescuer = -1;
-        _readings = 0;
-        _tried = default;
+        (Rescuer, _readings, _tried) = (-1, 0, default);
         _rescued++;
         _pushes += _owner.Push(this, chunk, payload, lacking);
         RescueNext();
@@ -189,7 +194,7 @@ internal sealed partial class RegionCopy
     {
         long offset = OffsetBytes + (long)lost.Block * Block;
         CopyChunk chunk = lost.MarkerAt(offset, OffsetBytes + LengthBytes, Issued);
-        _ = _found.Remove(lost.Block);
+        _ = _found.Remove(lost);
         ReplicaMask unaware = Everybody(lost.Block).Outside(Settled(lost.Block, lost.Checksum));
         _pushes += _owner.Push(this, chunk, default, unaware);
         _owner.NoteLost(this, offset);

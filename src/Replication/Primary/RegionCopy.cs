@@ -37,8 +37,6 @@ internal sealed partial class RegionCopy
     private int _rounds;
 
     /// <summary>Copies a region, or a part of it at the volume's end.</summary>
-    /// <param name="range">Its byte range.</param>
-    /// <param name="source">The replica with the authoritative data.</param>
     /// <param name="failed">
     /// Replicas that failed to bring data to stable media. What they read may be only in the cache yet marked
     /// clean, so every block is rewritten, even if it is equal, and even on the source.
@@ -62,10 +60,8 @@ internal sealed partial class RegionCopy
 
     public int Region { get; }
 
-    /// <summary>Its start.</summary>
     public long OffsetBytes { get; }
 
-    /// <summary>Its length.</summary>
     public int LengthBytes { get; }
 
     /// <summary>The replica with the authoritative data.</summary>
@@ -251,7 +247,6 @@ internal sealed partial class RegionCopy
     }
 
     /// <summary>Handles the data of an overlay: an operation that the source lacks.</summary>
-    /// <param name="payload">The bytes.</param>
     public void OnOverlay(in ReadReply reply, in IoBuffer payload)
     {
         Overlay overlay = _overlays[_nextOverlay - 1];
@@ -260,7 +255,6 @@ internal sealed partial class RegionCopy
         StepWhenDone();
     }
 
-    /// <summary>A replica has a piece.</summary>
     public void OnCopied()
     {
         _pushes--;

@@ -429,6 +429,8 @@ internal enum Mistake
     WitnessIgnored,
     /// <summary>Only bytes that match the source's checksum rescue a block. Breaks rule 36.</summary>
     RottenChecksumSpreads,
+    /// <summary>A replica that may lack the last write rescues a block. Breaks rule 36.</summary>
+    LaggingRescuerTrusted,
     /// <summary>A replica with a lower claim may outvote the source. Breaks rule 36.</summary>
     LowerClaimOutvotes,
     /// <summary>The leader after an outage is never outvoted. Breaks rule 36.</summary>

@@ -22,6 +22,7 @@ public sealed partial class ScheduleTests
         new("rule 36", APowerCutSpreadsNoRot) { World = s_staysHot },
         new("rule 36", TheLeaderAfterAnOutageSpreadsNoRot) { World = s_staysHot },
         new("rule 36", ARottenChecksumDestroysNothing),
+        new("rule 36", ALaggingRescuerUndoesNoWrite) { World = s_usual with { BlockBytes = 512 } },
         new("rule 37", ALostWriteIsNotReadWithoutACopy) { World = s_usual with { ReadsWithoutCopy = true } },
         new("rule 38", RotIsRepairedWhenItIsRead),
     ];
@@ -179,6 +180,26 @@ public sealed partial class ScheduleTests
         history.Until(() => history.Volume!.Replicas.Counting.Has(2));
         history.Serve(2);
         history.ReadSucceeds(One);
+    }
+
+    // 0 is the source for 2, and has the last write in a corrupt block. On 1 it waits for its intent.
+    private static void ALaggingRescuerUndoesNoWrite(ClusterHistory history)
+    {
+        const int Sector = 8 * One;
+        history.Serve(0);
+        history.LeaveOut(2);
+        history.WriteDone(Sector + 1);
+        history.Rest();
+        history.Serve(0);
+        history.TurnBit(0, Sector + 1);
+        history.SlowRing(1, 300);
+        history.Heal(2);
+        history.Until(() => history.Volume!.Replicas.Connected.Has(2));
+        history.Write(Sector);
+        history.Done();
+        history.Until(() => history.Volume!.Replicas.Counting.Has(2));
+        history.Serve(2);
+        history.ReadSucceeds(Sector);
     }
 
     private static void RotBesideAWrite(ClusterHistory history)

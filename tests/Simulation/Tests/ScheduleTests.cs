@@ -375,6 +375,7 @@ public sealed partial class ScheduleTests : IDisposable
     [InlineData(nameof(ACloseKeepsChecksumsInDoubt), nameof(Mistake.StaleClosedAsExact))]
     [InlineData(nameof(ATieStaysUnknown), nameof(Mistake.ComparisonAdopts))]
     [InlineData(nameof(ARottenChecksumDestroysNothing), nameof(Mistake.RottenChecksumSpreads))]
+    [InlineData(nameof(ALaggingRescuerUndoesNoWrite), nameof(Mistake.LaggingRescuerTrusted))]
     [InlineData(nameof(APowerCutSpreadsNoRot), nameof(Mistake.WitnessIgnored))]
     [InlineData(nameof(TheLeaderAfterAnOutageSpreadsNoRot), nameof(Mistake.LeaderNotOutvoted))]
     [InlineData(nameof(TheLeaderAfterAnOutageSpreadsNoRot), nameof(Mistake.LatePieceNotSynced))]
