@@ -32,5 +32,5 @@ internal static class ClientJson
     public static T Read<T>(string reply) =>
         JsonSerializer.Deserialize(reply, TypeOf<T>()) ?? throw new JsonException("the reply is null");
 
-    private static JsonTypeInfo<T> TypeOf<T>() => (JsonTypeInfo<T>)s_options.GetTypeInfo(typeof(T));
+    private static JsonTypeInfo<T> TypeOf<T>() => s_options.GetTypeInfo<T>();
 }

@@ -68,7 +68,7 @@ internal sealed class LocalForeground(
             {
                 while (!await TryAddAsync(server, order, report))
                 {
-                    await Task.WhenAny(signal, Task.Delay(s_imagesPause, time));
+                    await signal.WaitAtMostAsync(s_imagesPause, time);
                     if (signal.IsCompleted)
                     {
                         return false;

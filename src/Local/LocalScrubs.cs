@@ -65,8 +65,11 @@ internal sealed class LocalScrubs(
         }
     }
 
-    private async Task<bool> PauseAsync(TimeSpan pause) =>
-        await Task.WhenAny(_end.Task, Task.Delay(pause, time)) != _end.Task;
+    private async Task<bool> PauseAsync(TimeSpan pause)
+    {
+        await _end.Task.WaitAtMostAsync(pause, time);
+        return !_end.Task.IsCompleted;
+    }
 
     private async Task ScrubAsync()
     {

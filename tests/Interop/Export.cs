@@ -74,7 +74,7 @@ internal sealed class Export : IAsyncDisposable
 
         return
         [
-            .. JsonDocument.Parse(json).RootElement.EnumerateArray()
+            .. JsonElement.Parse(json).EnumerateArray()
                 .Select(export => export.GetProperty("uri").GetString()!),
         ];
     }

@@ -15,7 +15,7 @@ public sealed class NbdClientTests
     public async Task NbdinfoSeesWhatIsThere(int blockBytes, bool isUnix)
     {
         await using Export export = await Export.StartAsync(64 * Mebibyte, blockBytes, isUnix);
-        JsonElement info = JsonDocument.Parse(await Tool.Run("nbdinfo", "--json", export.Uri)).RootElement;
+        JsonElement info = JsonElement.Parse(await Tool.Run("nbdinfo", "--json", export.Uri));
         JsonElement disk = info.GetProperty("exports")[0];
         Assert.Equal("newstyle-fixed", info.GetProperty("protocol").GetString());
         Assert.True(info.GetProperty("structured").GetBoolean());

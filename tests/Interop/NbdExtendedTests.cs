@@ -26,7 +26,7 @@ public sealed class NbdExtendedTests
         await using Export export = await Export.StartAsync(16 * Gibibyte, blockBytes);
         Assert.Contains("using extended packets", await Run("nbdinfo", export.Uri));
         string json = await Run("nbdinfo", "--json", export.Uri);
-        Assert.True(JsonDocument.Parse(json).RootElement.GetProperty("extended").GetBoolean());
+        Assert.True(JsonElement.Parse(json).GetProperty("extended").GetBoolean());
         string[] map = (await Run("nbdinfo", "--map", export.Uri)).Split((char[]?)null, Words);
         Assert.Equal(["0", $"{16 * Gibibyte}", "3", "hole,zero"], map);
         Assert.Equal(0, await export.StopAsync());

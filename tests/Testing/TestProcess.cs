@@ -11,7 +11,7 @@ public sealed record Outcome(int Code, string Output, string Error)
     public string Text => $"exit code {Code}\n{Output}{Error}";
 
     /// <summary>Its answer in JSON.</summary>
-    public JsonElement Json => JsonDocument.Parse(Output).RootElement;
+    public JsonElement Json => JsonElement.Parse(Output);
 }
 
 /// <summary>A program that a test runs.</summary>

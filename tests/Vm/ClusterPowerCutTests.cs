@@ -86,7 +86,7 @@ public sealed class ClusterPowerCutTests : IDisposable
         TestMachine first = _machines[0];
         await first.DoAsync($"qublk node init --address {first.Address} --name {first.Name}");
         string token = await first.DoAsync("qublk token create --uses 2 --json");
-        token = JsonDocument.Parse(token).RootElement.GetProperty("token").GetString()!;
+        token = JsonElement.Parse(token).GetProperty("token").GetString()!;
         foreach (TestMachine machine in _machines[1..])
         {
             await machine.DoAsync(
@@ -212,7 +212,7 @@ public sealed class ClusterPowerCutTests : IDisposable
     {
         long start = Stopwatch.GetTimestamp();
         string status;
-        while (!isSo(JsonDocument.Parse(status = await machine.DoAsync("qublk status --json")).RootElement))
+        while (!isSo(JsonElement.Parse(status = await machine.DoAsync("qublk status --json"))))
         {
             Assert.True(
                 Stopwatch.GetElapsedTime(start) < s_limit, $"{machine.Name} does not get well: {status}");

@@ -80,7 +80,7 @@ public sealed class NbdDiskTests : IDisposable
             json += line;
         }
 
-        JsonElement disk = JsonDocument.Parse(json).RootElement[0];
+        JsonElement disk = JsonElement.Parse(json)[0];
         Assert.Equal(ImageBytes, disk.GetProperty("sizeBytes").GetInt64());
     }
 

@@ -123,7 +123,7 @@ public sealed class NbdServer
     public async Task StopAsync(TimeSpan limit)
     {
         Task ended = Task.WhenAll(await _loop.InvokeAsync(() => Stop()).ConfigureAwait(false));
-        await Task.WhenAny(ended, Task.Delay(limit, _time)).ConfigureAwait(false);
+        await ended.WaitAsync(limit, _time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await _loop.InvokeAsync(AbortAll).ConfigureAwait(false);
         await ended.ConfigureAwait(false);
         await _loop.InvokeAsync(_timer.Cancel).ConfigureAwait(false);

@@ -14,7 +14,7 @@ internal sealed class BlockChecks(ReplicaContext context, ReplicaChecksums check
     /// <summary>Advances an operation through one page, region by region.</summary>
     /// <param name="edges">What it has read of its two edges, 4 KiB each.</param>
     /// <returns>False if it has stopped, because the page needs its space in the file first.</returns>
-    public bool TryRun(ref ChecksumOperation operation, int frame, long endBlock, Span<byte> edges)
+    public bool TryRun(ref ChecksumOperation operation, int frame, long endBlock, ReadOnlySpan<byte> edges)
     {
         while (operation.At < endBlock)
         {
@@ -36,7 +36,8 @@ internal sealed class BlockChecks(ReplicaContext context, ReplicaChecksums check
     }
 
     // Returns a whole block. For an edge block, also copies the requested part to the caller's buffer.
-    private static ReadOnlySpan<byte> BytesRead(in ChecksumOperation operation, long block, Span<byte> edges)
+    private static ReadOnlySpan<byte> BytesRead(
+        in ChecksumOperation operation, long block, ReadOnlySpan<byte> edges)
     {
         long start = block * Block;
         int length = (int)(Math.Min(start + Block, operation.SizeBytes) - start);
@@ -53,7 +54,8 @@ internal sealed class BlockChecks(ReplicaContext context, ReplicaChecksums check
         return whole;
     }
 
-    private bool TryVerify(ref ChecksumOperation operation, int frame, long endBlock, Span<byte> edges)
+    private bool TryVerify(
+        ref ChecksumOperation operation, int frame, long endBlock, ReadOnlySpan<byte> edges)
     {
         int region = ChecksumDoubts.RegionOf(operation.At);
         bool compares = operation.Verb == ChecksumVerb.Compare;
@@ -113,7 +115,7 @@ internal sealed class BlockChecks(ReplicaContext context, ReplicaChecksums check
         return true;
     }
 
-    private void Update(in ChecksumOperation operation, int frame, long endBlock, Span<byte> edges)
+    private void Update(in ChecksumOperation operation, int frame, long endBlock, ReadOnlySpan<byte> edges)
     {
         // The discards of mkfs leave the file unwritten, so that no search for holes has to read it.
         bool hasChanged = false;
@@ -134,7 +136,7 @@ internal sealed class BlockChecks(ReplicaContext context, ReplicaChecksums check
         }
     }
 
-    private uint NextOf(in ChecksumOperation operation, long block, uint kept, Span<byte> edges)
+    private uint NextOf(in ChecksumOperation operation, long block, uint kept, ReadOnlySpan<byte> edges)
     {
         if (operation.Verb == ChecksumVerb.Agree)
         {

@@ -34,7 +34,7 @@ public sealed class AuditTests
             JsonElement[] records =
             [
                 .. all!.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
-                    .Select(line => JsonDocument.Parse(line).RootElement),
+                    .Select(line => JsonElement.Parse(line)),
             ];
             int Count(string node, string kind, string text) => records.Count(one =>
                 $"{one.GetProperty("node")} {one.GetProperty("kind")}" == $"{node} {kind}" &&

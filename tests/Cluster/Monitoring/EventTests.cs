@@ -143,7 +143,7 @@ public sealed class EventTests
     private static async Task CompareAsync(TestCluster cluster, string followed)
     {
         string[] all = await LinesAsync(cluster.Beta);
-        JsonElement[] records = [.. all.Select(line => JsonDocument.Parse(line).RootElement)];
+        JsonElement[] records = [.. all.Select(line => JsonElement.Parse(line))];
         StringComparer same = StringComparer.Ordinal;
         await Wait.UntilAsync(
             async () => !all.Except(await File.ReadAllLinesAsync(followed), same).Any(),

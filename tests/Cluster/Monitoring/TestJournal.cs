@@ -72,7 +72,7 @@ internal sealed class TestJournal : IAsyncDisposable
     [
         .. (await RunAsync(["journalctl", "--quiet", "--all", "--output", "json", .. matches]))
             .Split('\n', StringSplitOptions.RemoveEmptyEntries)
-            .Select(line => JsonDocument.Parse(line).RootElement),
+            .Select(line => JsonElement.Parse(line)),
     ];
 
     /// <summary>Waits for an entry, and returns the first.</summary>

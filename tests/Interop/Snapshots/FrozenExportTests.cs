@@ -37,8 +37,8 @@ public sealed class FrozenExportTests : IAsyncDisposable
     public async Task NbdinfoShowsDataAndChanges()
     {
         string uri = await ServeAsync();
-        JsonElement export = JsonDocument.Parse(await Tool.Run("nbdinfo", "--json", "--no-content", uri))
-            .RootElement.GetProperty("exports")[0];
+        JsonElement export = JsonElement.Parse(await Tool.Run("nbdinfo", "--json", "--no-content", uri))
+            .GetProperty("exports")[0];
         Assert.True(export.GetProperty("is_read_only").GetBoolean());
         Assert.Equal(
             ["base:allocation", s_bitmap],
@@ -92,7 +92,7 @@ public sealed class FrozenExportTests : IAsyncDisposable
         // This option shows dirty ranges as those without data.
         Assert.Equal(
             [Mebibyte, 7 * Mebibyte],
-            JsonDocument.Parse(map).RootElement.EnumerateArray()
+            JsonElement.Parse(map).EnumerateArray()
                 .Where(one => !one.GetProperty("data").GetBoolean())
                 .Select(one => one.GetProperty("start").GetInt32()));
     }

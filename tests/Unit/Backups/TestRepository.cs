@@ -11,7 +11,7 @@ namespace Ublk.Tests.Unit.Backups;
 /// <summary>How a command has ended.</summary>
 internal sealed record Ending(int Code, string Output, string Error)
 {
-    public JsonElement Json => JsonDocument.Parse(Output).RootElement;
+    public JsonElement Json => JsonElement.Parse(Output);
 
     /// <summary>Asserts the exit code, and words in either output.</summary>
     public Ending Is(int code, params string[] words)

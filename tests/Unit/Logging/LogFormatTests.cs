@@ -22,7 +22,7 @@ public sealed class LogFormatTests
     [Fact]
     public void JsonHasTheMembersOfTheRelease()
     {
-        JsonElement line = JsonDocument.Parse(LineOf(LogFormat.Json)).RootElement;
+        JsonElement line = JsonElement.Parse(LineOf(LogFormat.Json));
         Assert.Equal(
             ["Timestamp", "EventId", "LogLevel", "Category", "Message", "State"],
             line.EnumerateObject().Select(member => member.Name), StringComparer.Ordinal);
@@ -39,7 +39,7 @@ public sealed class LogFormatTests
     {
         using var log = new CapturedLog(LogFormat.Json);
         ControlLog.Noted(log.Log, new ControlNote(EventKinds.Named(kind), "db", "why"));
-        JsonElement line = JsonDocument.Parse(Assert.Single(log.Close())).RootElement;
+        JsonElement line = JsonElement.Parse(Assert.Single(log.Close()));
         Assert.Equal($"{kind}: why", line.GetProperty("Message").GetString());
         Assert.Equal("db", line.GetProperty("State").GetProperty(member).GetString());
     }

@@ -50,7 +50,7 @@ public sealed class ForeignDecodeTests
         }.RunAsync();
         Assert.True(python.Code == 0, python.Text);
         return [.. python.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
-            .Select(line => JsonDocument.Parse(line).RootElement)];
+            .Select(line => JsonElement.Parse(line))];
     }
 
     private static string Show(JsonElement value) => value.ValueKind switch

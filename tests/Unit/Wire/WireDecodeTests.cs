@@ -30,7 +30,7 @@ public sealed class WireDecodeTests
     public void EveryFieldIsShownByItsName()
     {
         (List<string> lines, _) = CapturedStream.Print(CapturedStream.Golden(), isJson: true);
-        ILookup<string, JsonElement> shown = lines.Select(line => JsonDocument.Parse(line).RootElement)
+        ILookup<string, JsonElement> shown = lines.Select(line => JsonElement.Parse(line))
             .ToLookup(message => message.GetProperty("kind").GetString()!, StringComparer.Ordinal);
         foreach (Type message in MessagesOfTheProtocol())
         {
@@ -151,7 +151,7 @@ public sealed class WireDecodeTests
             "firstRegion=1 count=1 version=9, firstRegion=2 count=1 version=9, and 2045 more]",
             CapturedStream.Print(sample.Head).Lines.Single());
         string json = CapturedStream.Print(sample.Head, isJson: true).Lines.Single();
-        JsonElement list = JsonDocument.Parse(json).RootElement.GetProperty("fields").GetProperty("runs");
+        JsonElement list = JsonElement.Parse(json).GetProperty("fields").GetProperty("runs");
         Assert.Equal(2048, list.GetArrayLength());
     }
 

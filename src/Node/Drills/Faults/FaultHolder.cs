@@ -139,7 +139,7 @@ internal sealed class FaultHolder(IFault fault, Scenario scenario, long deadline
                 return null;
             }
 
-            _ = await Task.WhenAny(_end.Task, Task.Delay(s_tick, time));
+            await _end.Task.WaitAtMostAsync(s_tick, time);
         }
 
         return _end.Task.IsCompleted ? await _end.Task : null;
