@@ -64,6 +64,7 @@ internal static class SnapshotRules
     /// <summary>Reads HH:MM as minutes after midnight.</summary>
     public static int MinuteOfDay(string? text) =>
         TimeOnly.TryParseExact(text, "H:mm", CultureInfo.InvariantCulture, DateTimeStyles.None, out var time)
+            && !text.StartsWith("24", StringComparison.Ordinal) // The parser reads 24:00 as 00:00.
             ? (time.Hour * 60) + time.Minute
             : throw Wrong($"at: '{text}' is not a time of day: use 00:00 to 23:59, in UTC");
 

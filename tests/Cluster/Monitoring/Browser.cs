@@ -18,7 +18,7 @@ internal sealed class Browser : IAsyncDisposable
     public Browser()
     {
         (string? node, string? chromium) = (Find("node"), Find("chromium"));
-        Assert.SkipWhen(node is null || chromium is null, "the status page's tests need Node.js and chromium");
+        Assert.SkipWhen(node is null || chromium is null, "the page's tests need Node.js and chromium");
         Assert.SkipUnless(Directory.Exists(Path.Combine(s_folder, "node_modules")),
             "the status page's tests need their packages: npm ci --prefix tests/Browser");
         _driver = new TestProcess(node, Path.Combine(s_folder, "driver.js"), chromium).Start();

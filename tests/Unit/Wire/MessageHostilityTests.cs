@@ -141,10 +141,12 @@ public sealed class MessageHostilityTests
     }
 
     [Fact]
-    public void PayloadOfFourGigabytesIsRefusedFromTheHead()
+    public void AHugePayloadIsRefusedFromTheHead()
     {
         byte[] head = [.. GoldenSamples.Get("Write").Head];
         BinaryPrimitives.WriteUInt32BigEndian(head.AsSpan(head.Length - 4), uint.MaxValue);
+        Assert.Equal(ProtocolErrorReason.WrongType, MessageParser.Parse(head).Error.Reason);
+        BinaryPrimitives.WriteInt32BigEndian(head.AsSpan(head.Length - 4), int.MaxValue);
         ProtocolError error = MessageParser.Parse(head).Error;
         Assert.Equal(
             new ProtocolError(ProtocolErrorReason.PayloadTooLong, MessageKind.Write, head.Length - 5), error);

@@ -53,7 +53,7 @@ public sealed class TlsHandshakeTests : IDisposable
         server = AcceptAsync(between, _cluster.Of(bad));
         client = ConnectAsync(between);
         Refused.Says(words, between.RefusalOf(client));
-        Assert.ThrowsAny<IOException>(() => between.Run(server));
+        Refused.Says("alert", between.RefusalOf(server));
     }
 
     // With standard TLS, a client with a refused certificate finishes its handshake.
