@@ -11,9 +11,6 @@ namespace Ublk.Node.Operations;
 /// <summary>What an operator's commands show and do for a volume that has an NVMe host.</summary>
 internal static class NvmeOperations
 {
-    // Where the manual has a host keep its secret.
-    private const string SecretPath = "/etc/nvme/hostkey";
-
     // A node that has just had the volume, or has restarted, waits for the host's reconnect.
     private static readonly TimeSpan s_reconnectLimit = TimeSpan.FromSeconds(12);
     private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(250);
@@ -119,5 +116,5 @@ internal static class NvmeOperations
     // It notices a silent node soon, reconnects each second, and never gives a path up.
     private static string ConnectCommand(NvmeRecord export, NvmePort port) =>
         $"nvme connect-all -t tcp -a {port.Host} -s {port.Port} -k {NvmeView.KeepAliveSeconds} -c 1 -l -1 " +
-        $"-q {ShellWord.Quote(export.Host)}" + (export.Key is null ? "" : $" -S \"$(cat {SecretPath})\"");
+        $"-q {ShellWord.Quote(export.Host)}";
 }

@@ -112,7 +112,7 @@ public sealed class NvmeAccessTests
             .Refused(2, "DHHC-1");
         (await alpha.AskAsync("volume", "attach", "db", "--nvme", "host")).Refused(2, "/etc/nvme/hostnqn");
         (await alpha.AskAsync("volume", "attach", "db", "--nvme", Host, "--nbd")).Refused(2, "to itself");
-        Assert.Contains(" -S ", (await alpha.DoAsync("volume", "attach", "db", "--nvme", Host)).Output);
+        await alpha.DoAsync("volume", "attach", "db", "--nvme", Host);
 
         using (var keyless = new BlockingHost(alpha.Port()))
         {

@@ -44,6 +44,13 @@ guide_block() {
         inside && fences == 2 * wanted - 1 { print substr($0, 4) }' "$root/docs/integrate/nvme.md"
 }
 
+# use_secret SECRET: stores it with the guide's command.
+use_secret() {
+    echo "$1" >/etc/nvme/hostkey
+    rm -f /etc/nvme/config.json
+    (cd /etc/nvme && eval "$(grep -F '>config.json' "$root/docs/integrate/nvme.md")")
+}
+
 # start_systemd FSTAB_LINE: with udev and nvme-cli's units, set up as the guide says, in a namespace of processes.
 start_systemd() {
     local units=/etc/systemd/system

@@ -122,4 +122,14 @@ systemctl stop "$unit"
 [[ ! -e /dev/ublkb0 ]] || fail 'the device outlives the service'
 cmp "${replicas[0]}" "${replicas[1]}" && cmp "${replicas[0]}" "${replicas[2]}" || fail 'images differ'
 say 'a mirror as a service: restarted and killed under a mounted filesystem'
+
+# udev only prints what it would do.
+activates() { [[ $(udevadm test --action=add /sys/block/ublkb0 2>&1) == *'/sbin/lvm pvscan'* ]]; }
+systemctl start "$unit"
+pvcreate --yes /dev/ublkb0 >/dev/null
+activates || fail 'udev leaves a physical volume alone, even without our rules'
+install -D -t /run/udev/rules.d "$root/deploy/udev/60-qublk.rules"
+! activates || fail 'udev would activate a volume group'
+systemctl stop "$unit"
+say 'udev activates no volume group on a device'
 no_io_errors
