@@ -1,3 +1,4 @@
+using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Ublk.Frontend.Nbd;
@@ -143,31 +144,54 @@ internal sealed class NbdService
         }
     }
 
-    private static async Task<IConnectionListener> ListenAsync(
-        RingConnectionListenerFactory listeners, NbdAddress address)
+    /// <exception cref="CommandException">Nothing could listen at the address now.</exception>
+    public static void RequireFree(NbdAddress address)
     {
         if (address.SocketPath is { } path)
         {
             SocketPath.Clear(path, "give --nbd another path, or HOST:PORT");
+            return;
         }
 
+        try
+        {
+            EndPoint at = address.Resolve();
+            using var probe = new Socket(at.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+            probe.Bind(at);
+        }
+        catch (SocketException failure)
+        {
+            throw RefusalOf(address, failure);
+        }
+    }
+
+    private static async Task<IConnectionListener> ListenAsync(
+        RingConnectionListenerFactory listeners, NbdAddress address)
+    {
+        RequireFree(address);
         try
         {
             return await listeners.BindAsync(address.Resolve());
         }
         catch (AddressInUseException)
         {
-            throw new CommandException(ExitCode.Busy, $"{address} is in use");
+            throw RefusalOf(address, new SocketException((int)SocketError.AddressAlreadyInUse));
         }
-        catch (SocketException exception)
+        catch (SocketException failure)
         {
-            ExitCode code = exception.SocketErrorCode switch
-            {
-                SocketError.AccessDenied => ExitCode.NoPermission,
-                SocketError.HostNotFound => ExitCode.NotFound,
-                _ => ExitCode.Failure,
-            };
-            throw new CommandException(code, $"cannot listen at {address}: {exception.Message}");
+            throw RefusalOf(address, failure);
         }
+    }
+
+    private static CommandException RefusalOf(NbdAddress address, SocketException failure)
+    {
+        string text = $"cannot listen at {address}: {failure.Message}";
+        return failure.SocketErrorCode switch
+        {
+            SocketError.AddressAlreadyInUse => new(ExitCode.Busy, $"{address} is in use"),
+            SocketError.AccessDenied => new(ExitCode.NoPermission, text),
+            SocketError.HostNotFound => new(ExitCode.NotFound, text),
+            _ => new(ExitCode.Failure, text),
+        };
     }
 }

@@ -147,24 +147,16 @@ internal static class LifeCycleCases
         await again.StopAsync(force: false);
     }
 
-    // Fails before the tags are fetched, for lack of room; and after, if the driver checks the caller.
+    // Fails before the tags are fetched, for lack of room. After that, only a new process can go on.
     private static async Task FailToTakeOverAsync(Bench bench, int id, MemoryTarget target)
     {
-        Task<UblkDevice> RecoverAsync(UblkDeviceOptions options) => UblkDevice.RecoverAsync(
-            bench.Driver, id, bench.Loop, target, bench.Pool, options, bench.Counters, TimeProvider.System);
-
         int room = new LoopOptions().MaxOperations - 1;
         await bench.Loop.InvokeAsync(() => bench.Loop.Reserve(room));
-        Task crowded = RecoverAsync(s_options);
+        Task crowded = UblkDevice.RecoverAsync(
+            bench.Driver, id, bench.Loop, target, bench.Pool, s_options, bench.Counters, TimeProvider.System);
         await crowded.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Bench.Check(crowded.Exception?.InnerException is LoopFullException, $"no room: {crowded.Exception}");
         await bench.Loop.InvokeAsync(() => bench.Loop.Unreserve(room));
-
-        bench.Driver.GetFeatures(out UblkFeatures features);
-        if (features.HasFlag(UblkFeatures.BufferRegistrationOffDaemon))
-        {
-            _ = await ErrorOfAsync(() => RecoverAsync(s_options with { ServerPid = 1 }));
-        }
     }
 
     private static int Add(KernelUblkDriver driver, ulong mark)

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text.Json.Serialization;
 using Ublk.Cli.Help;
+using Ublk.Cli.Snapshot;
 using Ublk.Cli.Volume;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
@@ -133,6 +134,8 @@ internal sealed class ApplyCommand
                         ? $"{manual} will be deleted too" : null,
                 { Kind: StepKind.SetReplicas, Wanted.Replicas: { } count } =>
                     Losses.OfReplicas(step.Found!, count),
+                { Kind: StepKind.Label, Found: { } found } =>
+                    await ScheduleLosses.OfLabelsAsync(session, found, step.Wanted.Labels),
                 { Kind: StepKind.SetStandby } =>
                     await Losses.OfPointsAsync(session, step.Found!.Standby!, step.Wanted.Standby!),
                 _ => null,

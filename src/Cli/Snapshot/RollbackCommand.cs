@@ -56,11 +56,19 @@ internal static class RollbackCommand
                 "; ", found.Select(one => $"volume {one.Volume} will be as it was at {one.TakenAt:u}")) +
             (request.SkipsUndo
                 ? ", and what was written since is lost"
-                : ", after a snapshot of the present contents is taken") +
+                : ", after a snapshot of the present contents is taken, which stays for " +
+                    $"{SnapshotRecord.UndoDays} days") +
             (others.Length == 0
                 ? "" : $". The snapshot was taken with {Phrase.And(others)}, which will not be rolled back"),
             "volume", found[0].Volume);
-        return await session.FollowAsync(
-            await session.Cluster.CallAsync(SnapshotApi.RollBack, request, session.Ended));
+        JobView job = await session.Cluster.CallAsync(SnapshotApi.RollBack, request, session.Ended);
+        using var wait = new CommandWait(session);
+        if (wait.IsWaived && !request.SkipsUndo)
+        {
+            session.Output.Remark(
+                $"qublk: the undo snapshot stays for {SnapshotRecord.UndoDays} days, unless you keep it");
+        }
+
+        return await session.FollowAsync(job);
     }
 }

@@ -35,6 +35,33 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
         }
     }
 
+    /// <summary>What the schedules that new labels select would delete; null for nothing.</summary>
+    /// <param name="changes">An empty value removes its label.</param>
+    public static async Task<string?> OfLabelsAsync(
+        AdminSession session, VolumeView volume, IReadOnlyDictionary<string, string> changes)
+    {
+        if (volume.Snapshots is null)
+        {
+            return null;
+        }
+
+        var labels = changes.UnionBy(volume.Labels ?? changes, label => label.Key, StringComparer.Ordinal)
+            .Where(label => label.Value is not "").ToDictionary(StringComparer.Ordinal);
+        List<string> lost = [];
+        foreach (NamedSchedule one in await session.Cluster.CallAsync(SnapshotApi.Schedules, session.Ended))
+        {
+            if (one is { Snapshots: not null, Selector: { } selector } &&
+                LabelSelector.Matches(selector, labels) && !LabelSelector.Matches(selector, volume.Labels))
+            {
+                lost.AddRange(await new ScheduleLosses(session, one).SnapshotsAsync([volume]));
+            }
+        }
+
+        return lost is [] ? null
+            : $"with these labels, a schedule will delete {Phrase.Count(lost.Count, "snapshot")}: " +
+                Phrase.Some([.. lost]);
+    }
+
     private static IEnumerable<RetentionRule> RulesOf(NamedSchedule schedule) =>
         schedule.Snapshots is not { } counts ? [] :
         new SnapshotScheduleRecord(counts.Hourly, counts.Daily, counts.Weekly)

@@ -40,9 +40,13 @@ internal sealed class NvmeOptions
 
         try
         {
-            return SecretFile.ReadLines(path) is [(_, var line)] && NvmeSecret.KeyOf(line, "") is not null
-                ? line
-                : throw new CommandException(ExitCode.Usage, $"{path} must hold {NvmeSecret.Expected}");
+            if (SecretFile.ReadLines(path) is not [(_, var line)] || NvmeSecret.KeyOf(line, "") is null)
+            {
+                throw new CommandException(ExitCode.Usage, $"{path} must hold {NvmeSecret.Expected}");
+            }
+
+            PrivateFile.CloseToOthers(path);
+            return line;
         }
         catch (IOException unreadable)
         {

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Cli.Help;
+using Ublk.Cli.Snapshot;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 
@@ -58,7 +59,7 @@ internal sealed class VolumeLabelCommands(CompletionNames names)
             "Labels that you do not name stay as they are.",
             examples: ["volume label db team=shop", "volume label db team-"])
         {
-            name, labels, expected,
+            name, labels, expected, AdminVerb.Yes,
         }.Changes(session =>
         {
             var change = new LabelChange
@@ -78,6 +79,12 @@ internal sealed class VolumeLabelCommands(CompletionNames names)
     {
         VolumeView? before = await Idempotency.FindAsync(
             () => session.Cluster.CallAsync(VolumeApi.Volume.For(volume), session.Ended));
+        if (before is not null &&
+            await ScheduleLosses.OfLabelsAsync(session, before, change.Labels) is { } loss)
+        {
+            session.Confirm(loss, "volume", volume);
+        }
+
         VolumeView after =
             await session.Cluster.CallAsync(VolumeApi.LabelVolume.For(volume), change, session.Ended);
         foreach (ScheduledBackupsView ended in (before?.ScheduledBackups ?? []).ExceptBy(

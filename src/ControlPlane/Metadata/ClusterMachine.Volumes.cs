@@ -65,7 +65,7 @@ internal static partial class ClusterMachine
         Degrade = create.Degrade,
         Filling = create.Filling,
         Restore = create.Restore,
-        Origin = create.Original is { } original ? $"snapshot {original.Title}" : create.Filling,
+        Origin = create.Original is { } original ? VolumeRecord.OriginOf(original.Title) : create.Filling,
 
         // A clone's replicas claim an epoch.
         Epoch = create.Original is null ? 0ul : ClusterRules.EpochsAtOnce,

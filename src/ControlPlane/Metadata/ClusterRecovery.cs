@@ -63,7 +63,7 @@ internal static class ClusterRecovery
 
     /// <summary>
     /// The commands that stop all work. It may have ended in the lost commands, and would then act on a state
-    /// that is long gone.
+    /// that is long gone. Undo snapshots stay, because a lost command may have kept them.
     /// </summary>
     public static IEnumerable<ClusterCommand> StopsOf(ClusterState state)
     {
@@ -71,6 +71,11 @@ internal static class ClusterRecovery
             "'qublk status', and repeat its command if it is still needed";
         IEnumerable<ClusterCommand> ends = state.Jobs.SelectMany(job => job.Steps.Select(
             (_, at) => new EndJobStep(job.Id, job.Ended + at, Result, (int)ExitCode.Failure)));
+        ends = ends.Concat(
+            from volume in state.Volumes
+            from snapshot in volume.Snapshots
+            where snapshot.ExpiresAt is not null
+            select new ChangeExpiry(new(volume.Id, snapshot.Id), null, null));
         string[] volumes = [.. state.Volumes.Where(PauseRules.MayBeOverwritten).Select(volume => volume.Id)];
         return volumes is [] ? ends : ends.Append(new PauseVolumes(volumes));
     }

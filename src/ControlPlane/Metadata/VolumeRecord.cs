@@ -206,6 +206,9 @@ internal sealed record VolumeRecord
     /// </summary>
     public string? Origin { get; init; }
 
+    /// <summary>The <see cref="Origin"/> of a clone of VOLUME@NAME.</summary>
+    public static string OriginOf(string snapshot) => $"snapshot {snapshot}";
+
     /// <summary>
     /// Whether the metadata may have forgotten that its restore or import has ended, or that it was promoted.
     /// Then it gets no writer, until an operator decides (<see cref="ResolveVolumes"/>).

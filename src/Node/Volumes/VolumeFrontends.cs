@@ -74,7 +74,12 @@ internal sealed class VolumeFrontends(
             throw NvmeFrontend.IsOff(host.Metadata.State.Node(host.Node.Value)?.Name);
         }
 
-        _ = Address();
+        // A takeover that failed later would leave no attachment from which the next one could inherit.
+        if (Address() is { } address && request.TakesOver)
+        {
+            NbdService.RequireFree(address);
+        }
+
         if (VhostUserPathOf(request) is { } path)
         {
             _ = SocketPath.EndPointOf(path);

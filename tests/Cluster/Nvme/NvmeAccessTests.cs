@@ -107,6 +107,7 @@ public sealed class NvmeAccessTests
         Assert.DoesNotContain("attach it", await ApplyAsync(""));
         Assert.Contains("attach it", await ApplyAsync($", nvme-secret: {key}"));
         Assert.DoesNotContain("attach it", await ApplyAsync($", nvme-secret: {key}"));
+        Assert.False(File.GetUnixFileMode(key).HasFlag(UnixFileMode.OtherRead));
         await alpha.DoAsync("volume", "detach", "db");
         (await alpha.AskAsync("volume", "attach", "db", "--nvme", Host, "--nvme-secret", file))
             .Refused(2, "DHHC-1");

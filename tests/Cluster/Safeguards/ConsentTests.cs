@@ -47,6 +47,15 @@ public sealed class ConsentTests
             (await SetAsync("--daily 1")).Refused(Usage, $"delete 1 snapshot: {names[0]}", "--yes");
             (await node.TypeAsync($"snapshot schedule clear {name}")).Done();
             (await SetAsync("--daily 1")).Refused(Usage, $"delete 1 snapshot: {names[0]}", "--yes");
+            if (name != "db")
+            {
+                (await node.TypeAsync("volume label db tier-")).Done();
+                (await SetAsync("--daily 1")).Done();
+                (await node.TypeAsync("volume label db tier=gold")).Refused(Usage, names[0], "--yes");
+                (await node.TypeAsync($"snapshot schedule clear {name}")).Done();
+                (await node.TypeAsync("volume label db tier=gold")).Done();
+            }
+
             AreSame(first, await node.BytesAsync(names[0]));
 
             (await SetAsync("--daily 1 --yes")).Done();

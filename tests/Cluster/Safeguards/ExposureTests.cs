@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using System.Text.Json;
 using Ublk.Node.Disks;
 using Ublk.Testing;
@@ -57,6 +59,11 @@ public sealed class ExposureTests
             await alpha.CreateAsync("db");
             await alpha.DoAsync(
                 ["volume", "attach", "db", "--nbd", "127.0.0.1:0", "--read-only", .. files.Options]);
+            using var other = new TcpListener(IPAddress.Loopback, 0);
+            other.Start();
+            (await beta.AskAsync(
+                "volume", "attach", "db", "--takeover", "--yes", "--nbd", $"{other.LocalEndpoint}"))
+                .Refused(6, "is in use");
             Assert.Equal((true, true), await TakeOverAsync(beta));
             Assert.Equal((true, true), await TakeOverAsync(gamma, "--nbd", "127.0.0.1:0"));
             Assert.Equal(

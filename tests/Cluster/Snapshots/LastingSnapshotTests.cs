@@ -67,6 +67,28 @@ public sealed class LastingSnapshotTests
     });
 
     [Fact]
+    public Task NothingIsDroppedOrAdvisedForBlocksThatACloneHas() =>
+        Trials.OnDisksAsync(1, "xfs", async cluster =>
+    {
+        TestNode node = cluster.Alpha;
+        byte[] gold = await node.ServeFullAsync("base", 4);
+        await node.DoAsync("snapshot", "schedule", "set", "base", "--yearly", "2");
+        await node.UntilPrintedAsync("snapshot list", "base@auto-");
+        string source = Assert.Single(await node.NamesAsync());
+        await node.DoAsync("volume", "create", "clone", "--from", source, "--wait");
+        _ = await node.FillAsync("base", 4, seed: 2);
+        _ = await node.ServeFullAsync("busy", 4);
+        await node.DoAsync("snapshot", "schedule", "set", "busy", "--yearly", "2");
+        await node.UntilPrintedAsync("snapshot list", "busy@auto-");
+        _ = await node.FillAsync("busy", 4, seed: 3);
+
+        await cluster.Disks[0].LeaveAsync(FloorOf(node));
+        await node.UntilLoggedAsync("snapshot-dropped: snapshot busy@auto-");
+        await node.UntilPrintedAsync("status", "would free none");
+        AreSame(gold, await node.BytesAsync(source));
+    });
+
+    [Fact]
     public Task NoCopyIsFetchedIntoTheReserve() => Trials.OnDisksAsync(3, "xfs", async cluster =>
     {
         TestNode alpha = cluster.Alpha;
@@ -112,6 +134,27 @@ public sealed class LastingSnapshotTests
             await node.UntilLoggedAsync($"snapshot {undo[0]} on node alpha was deleted");
             Assert.Equal(["gone@old", "kept@old", undo[1]], await node.NamesAsync(), StringComparer.Ordinal);
             AreSame(before, await node.BytesAsync(undo[1]));
+        });
+    }
+
+    [Fact]
+    public async Task ARecoveryOfTheMetadataKeepsEveryUndoSnapshot()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode node = cluster.Alpha;
+            await node.DoAsync("volume", "create", "db", "--size", "2M");
+            _ = await node.TakeAsync(Of("db", "old"));
+            await node.DoAsync("snapshot", "rollback", "db@old", "--yes");
+            async Task<bool> ExpiresAsync() =>
+                (await node.DoAsync("snapshot", "list", "--json")).Output.Contains("\"expiresAt\": \"");
+            Assert.True(await ExpiresAsync());
+            await node.TerminateAsync();
+            await node.DoAsync("metadata", "recover", "--data", node.Data, "--yes");
+            await node.StartAsync();
+            await node.UntilPrintedAsync("snapshot list", "db@undo-");
+            Assert.False(await ExpiresAsync());
         });
     }
 

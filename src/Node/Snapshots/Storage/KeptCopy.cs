@@ -9,6 +9,9 @@ namespace Ublk.Node.Snapshots.Storage;
 /// <summary>A copy of a snapshot on this node.</summary>
 internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
 {
+    /// <summary>Less than this may be only the filesystem's records of a file.</summary>
+    public const long LeastFreedBytes = 1 << 20;
+
     private long _ownBytes = -1;
 
     // The part of the last count that was not the image's.
@@ -29,6 +32,9 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
         get => Volatile.Read(ref _ownBytes) is >= 0 and long bytes ? bytes : null;
         set => Volatile.Write(ref _ownBytes, value ?? -1);
     }
+
+    /// <summary>Its own room without its checksums and records.</summary>
+    public long OwnImageBytes => Math.Max(0, (OwnBytes ?? 0) - _besideImageBytes);
 
     /// <summary>The room of all its blocks, as last counted.</summary>
     public long DataBytes { get; private set; }
@@ -79,22 +85,28 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
     /// </summary>
     public void ShareWith(KeptCopy newer)
     {
-        long imageBytes = Math.Max(0, (OwnBytes ?? 0) - _besideImageBytes);
+        long imageBytes = OwnImageBytes;
         OwnBytes = OwnBytes is null ? null : imageBytes + CountBesideImage(newer);
     }
 
     /// <summary>
-    /// Counts its own room. A block that has left the image never returns, so only the next newer file can
-    /// share it. Blocks.
+    /// Counts its own room. A block that has left the image never returns, so only the next newer file and
+    /// the volume's clones can share it. Blocks.
     /// </summary>
     /// <param name="newer">The next newer reflink; null for none.</param>
     /// <param name="image">The replica's image.</param>
-    public long CountBytes(KeptCopy? newer, string image)
+    /// <param name="clones">The images of the volume's clones.</param>
+    public long CountBytes(KeptCopy? newer, string image, params string[] clones)
     {
         try
         {
             DataBytes = BlockImage.AllocatedBytesOf(files.Image);
-            return FileExtents.BytesBeyond(files.Image, newer?.Files.Image ?? image) +
+            string next = newer?.Files.Image ?? image;
+            long bytes = FileExtents.BytesBeyond(files.Image, next);
+
+            // A template has many clones, and usually nothing of its own.
+            bool mayBeCloned = bytes >= LeastFreedBytes && clones is not [];
+            return (mayBeCloned ? FileExtents.BytesBeyondAll(files.Image, [next, .. clones]) : bytes) +
                 CountBesideImage(newer);
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)

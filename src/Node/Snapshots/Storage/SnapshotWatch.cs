@@ -14,16 +14,16 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
     // Counting a clone's extents may take one part in so many of the time.
     private const int CountingShare = 100;
 
-    // Less than this is the size of a snapshot's own records.
-    private const long LeastFreedBytes = 1 << 20;
+    // The same on a full disk, where writes may be waiting for the result.
+    private const int UrgentCountingShare = 10;
 
     private static readonly TimeSpan s_countPause = TimeSpan.FromSeconds(5);
 
     /// <summary>Runs until it is cancelled. No slow step delays the floor of a disk.</summary>
     public Task[] Start(CancellationToken ending) =>
     [
-        RepeatAsync(WatchAsync, ending), RepeatAsync(() => Task.Run(Count), ending), FindDisksAsync(ending),
-        RepeatAsync(() => Task.Run(KeepFloors), ending),
+        RepeatAsync(WatchAsync, ending), RepeatAsync(() => Task.Run(CountAll), ending),
+        FindDisksAsync(ending), RepeatAsync(() => Task.Run(KeepFloors), ending),
     ];
 
     /// <summary>The quota by which snapshots are dropped. What XFS only reserves is freed first.</summary>
@@ -99,9 +99,24 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
 
         KeptCopy[] copies = store.Copies;
         quota = Ranked(quota, copies, host.Metadata.State, host.Time.GetUtcNow());
-        if ((quota.IsDiskFull ? WithoutFutile(quota, copies) : quota).Victim is not { } victim)
+        if (quota.Victim is null)
         {
             return TimeSpan.FromSeconds(1);
+        }
+
+        TimeSpan pause = quota.Pause;
+        SpaceUser? chosen = (quota.IsDiskFull ? WithoutFutile(quota, copies) : quota).Victim;
+        if (chosen is null)
+        {
+            // The writes that have filled the disk may be newer than the last count.
+            var ids = quota.Users.Select(user => user.Id).ToHashSet(StringComparer.Ordinal);
+            pause += UrgentCountingShare * Count(copies.Where(copy => ids.Contains(copy.Files.Id)));
+            chosen = WithoutFutile(quota, copies).Victim;
+        }
+
+        if (chosen is not { } victim)
+        {
+            return pause;
         }
 
         string why = quota.IsDiskFull
@@ -135,13 +150,14 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
                     continue;
                 }
 
-                long freed = run.Sum(one => one.OwnBytes ?? 0);
-                if (freed >= LeastFreedBytes && older is { Record.Method: SnapshotMethod.Reflink })
+                long freed = run.Sum(one => one.OwnImageBytes);
+                if (freed >= KeptCopy.LeastFreedBytes && older is { Record.Method: SnapshotMethod.Reflink })
                 {
-                    freed -= older.CountBytes(copy, host.Replicas.ImageOf(chain.Key)) - (older.OwnBytes ?? 0);
+                    freed -= older.CountBytes(copy, host.Replicas.ImageOf(chain.Key), ClonesOf(chain.Key)) -
+                        (older.OwnBytes ?? 0);
                 }
 
-                if (freed < LeastFreedBytes)
+                if (freed < KeptCopy.LeastFreedBytes)
                 {
                     run.ForEach(one => users.Remove(one.Files.Id));
                 }
@@ -153,24 +169,44 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
         return quota with { Users = [.. users.Values] };
     }
 
-    // A clone owns more with each write to the image.
-    private TimeSpan Count()
+    private TimeSpan CountAll() => s_countPause + (CountingShare * Count(store.Copies));
+
+    // A reflink owns more with each write to the image. Returns how long the count took.
+    private TimeSpan Count(IEnumerable<KeptCopy> copies)
     {
         long start = host.Time.GetTimestamp();
-        foreach (IGrouping<ReplicaName, KeptCopy> chain in store.Copies.GroupBy(one => one.Record.Replica))
+        foreach (IGrouping<ReplicaName, KeptCopy> chain in copies.GroupBy(one => one.Record.Replica))
         {
             KeptCopy? next = null;
+            string[] clones = ClonesOf(chain.Key);
             foreach (KeptCopy kept in chain.OrderByDescending(one => one.Record.TakenAt)
                 .Where(one => one.OwnBytes is null || one.Record.Method == SnapshotMethod.Reflink))
             {
                 // Beside a snapshot that is being deleted, it would seem to share nothing.
-                long bytes = kept.CountBytes(next, host.Replicas.ImageOf(chain.Key));
+                long bytes = kept.CountBytes(next, host.Replicas.ImageOf(chain.Key), clones);
                 kept.OwnBytes = next is null || store.Copies.Contains(next) ? bytes : kept.OwnBytes;
                 next = kept.Record.Method == SnapshotMethod.Reflink ? kept : next;
             }
         }
 
-        return s_countPause + (CountingShare * host.Time.GetElapsedTime(start));
+        return host.Time.GetElapsedTime(start);
+    }
+
+    // The images on a replica's disk that were made from any snapshot of its volume.
+    private string[] ClonesOf(ReplicaName source)
+    {
+        ClusterState state = host.Metadata.State;
+        string origin = VolumeRecord.OriginOf($"{state.VolumeWithId(source.Volume)?.Name}@");
+        return
+        [
+            .. from volume in state.Volumes
+               where volume.Origin?.StartsWith(origin, StringComparison.Ordinal) == true
+               from replica in volume.Replicas
+               where replica.Node == host.Node.Value
+               let name = new ReplicaName(volume.Id, replica.Id)
+               where host.Replicas.DiskOf(name) == host.Replicas.DiskOf(source)
+               select host.Replicas.ImageOf(name),
+        ];
     }
 
     // Asks the metadata, which takes too long for each look. A clone or a rollback needs its source, and a
