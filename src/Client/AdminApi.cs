@@ -91,7 +91,8 @@ internal sealed class AdminApi(IReadOnlyList<Daemon> daemons)
         if (first.Access is not null)
         {
             IEnumerable<string> reasons = failures.Select(failure => $"{failure.Daemon.Name}: " +
-                (failure.Cause is OperationCanceledException ? "no answer" : failure.Cause.Message));
+                (failure.Cause is OperationCanceledException ? "no answer"
+                    : failure.Cause.GetBaseException().Message));
             return new ClusterException(ExitCodes.Failure,
                 $"no node answers ({string.Join("; ", reasons)}); the nodes must run with the setting " +
                 "'remote'; if their addresses or their authority have changed, use 'qublk access refresh'",
