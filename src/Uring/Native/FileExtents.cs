@@ -78,18 +78,12 @@ public static class FileExtents
     /// </summary>
     /// <param name="otherPath">The other file; it need not exist.</param>
     /// <exception cref="IOException">A file cannot be opened.</exception>
-    public static long BytesBeyond(string path, string? otherPath) =>
-        BytesBeyondAll(path, otherPath is null ? [] : [otherPath]);
-
-    /// <summary>The room that a file takes beyond what any of several has at the same offsets.</summary>
-    /// <exception cref="IOException">A file cannot be opened.</exception>
-    public static long BytesBeyondAll(string path, IEnumerable<string> otherPaths)
+    public static long BytesBeyond(string path, string? otherPath)
     {
-        (long bytes, long counted) = (BlockImage.AllocatedBytesOf(path), 0);
-        foreach ((long start, long end) in otherPaths.SelectMany(other => Common(path, other)).Order())
+        long bytes = BlockImage.AllocatedBytesOf(path);
+        foreach ((long start, long end) in otherPath is null ? [] : Common(path, otherPath))
         {
-            bytes -= Math.Max(0, end - Math.Max(start, counted));
-            counted = Math.Max(counted, end);
+            bytes -= end - start;
         }
 
         return Math.Max(0, bytes);
