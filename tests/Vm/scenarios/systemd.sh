@@ -123,12 +123,14 @@ systemctl stop "$unit"
 cmp "${replicas[0]}" "${replicas[1]}" && cmp "${replicas[0]}" "${replicas[2]}" || fail 'images differ'
 say 'a mirror as a service: restarted and killed under a mounted filesystem'
 
-# udev only prints what it would do.
-activates() { [[ $(udevadm test --action=add /sys/block/ublkb0 2>&1) == *'/sbin/lvm pvscan'* ]]; }
+# LVM's rule makes this link for each device that it scans. udev before 253 does not read ublk devices by itself.
+activates() { [[ $(udevadm test --action=add /sys/block/ublkb0 2>/dev/null) == *by-id/lvm-pv-uuid* ]]; }
+mkdir -p /run/udev/rules.d
+echo 'KERNEL=="ublkb*", IMPORT{builtin}="blkid"' >/run/udev/rules.d/60-persistent-storage.rules
 systemctl start "$unit"
 pvcreate --yes /dev/ublkb0 >/dev/null
 activates || fail 'udev leaves a physical volume alone, even without our rules'
-install -D -t /run/udev/rules.d "$root/deploy/udev/60-qublk.rules"
+cp "$root/deploy/udev/60-qublk.rules" /run/udev/rules.d
 ! activates || fail 'udev would activate a volume group'
 systemctl stop "$unit"
 say 'udev activates no volume group on a device'
