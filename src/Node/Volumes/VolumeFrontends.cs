@@ -77,6 +77,7 @@ internal sealed class VolumeFrontends(
         // A takeover that failed later would leave no attachment from which the next one could inherit.
         if (Address() is { } address && request.TakesOver)
         {
+            host.Run.Create();
             NbdService.RequireFree(address);
         }
 
