@@ -25,7 +25,8 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
 {
     private readonly FileHandle _file;
     private readonly int _alignBytes;
-    private readonly SlotTable<Transfer> _transfers;
+    private readonly SlotTable<Transfer> _transfers = new(capacity: 0, "image operations");
+    private readonly int _maxOperations;
     private readonly Loop _loop;
     private readonly RingFile _ringFile;
     private readonly InlineResults? _inline;
@@ -76,7 +77,7 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
         _alignBytes = alignBytes;
         _loop = loop;
         _ringFile = isInTable ? loop.Files.Register(file) : RingFile.Of(file);
-        _transfers = new SlotTable<Transfer>(maxOperations, "image operations");
+        _maxOperations = maxOperations;
     }
 
     /// <summary>Short transfers that had to be continued.</summary>
@@ -180,15 +181,15 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
 
         _isDisposed = true;
         _loop.Files.Unregister(_ringFile);
-        _loop.Unreserve(_transfers.Capacity);
+        _loop.Unreserve(_maxOperations);
         _file.Dispose();
     }
 
     private void Start(
         TransferKind kind, in IoBuffer buffer, long offsetBytes, in TCompletion completion)
     {
-        ref Transfer transfer = ref _transfers.Rent(out int slot);
-        transfer.Completion = completion;
+        int slot = Rent(completion);
+        ref Transfer transfer = ref _transfers[slot];
         transfer.Kind = kind;
         transfer.Buffer = buffer;
         transfer.OffsetBytes = offsetBytes;
@@ -263,6 +264,12 @@ public sealed class BlockFile<TCompletion> : IRingCompletion, IDisposable
 
     private int Rent(in TCompletion completion)
     {
+        // Not before the first operation: a node may have thousands of idle files.
+        if (_transfers.Capacity == 0)
+        {
+            _transfers.Grow(_maxOperations);
+        }
+
         _transfers.Rent(out int slot).Completion = completion;
         return slot;
     }
