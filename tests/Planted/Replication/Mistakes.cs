@@ -415,8 +415,6 @@ internal enum Mistake
     HotChecksumsDoubted,
     /// <summary>Hot checksums are trusted after a power loss. Breaks rule 35.</summary>
     HotChecksumsTrusted,
-    /// <summary>A region with stale checksums loses its intents. Breaks rule 35.</summary>
-    StaleRegionCooled,
     /// <summary>A close in order ends the doubt about stale checksums. Breaks rule 35.</summary>
     StaleClosedAsExact,
     /// <summary>Data that is older than the checksum file is taken for corrupt. Breaks rule 35.</summary>
