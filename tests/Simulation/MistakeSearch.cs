@@ -45,6 +45,9 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         Mistake.CopyNotCompared, Mistake.CopiesShareAnOutage, Mistake.OldChangeForgotten,
         Mistake.TableWithoutPast, Mistake.CopiedChangesNotNoted, Mistake.StaleChangesTrusted,
         Mistake.TargetsChangesIgnored, Mistake.CopyIgnoresNetwork,
+        Mistake.ChecksumsNotSynced, Mistake.ClosedWithoutChecksums, Mistake.HotChecksumsDoubted,
+        Mistake.StaleClosedAsExact, Mistake.RottenChecksumSpreads, Mistake.LaggingRescuerTrusted,
+        Mistake.LeaderNotOutvoted, Mistake.LatePieceNotSynced, Mistake.WriteKeepsMark, Mistake.DamageNotTold,
     ];
 
     private readonly WorldPools _pools = new();

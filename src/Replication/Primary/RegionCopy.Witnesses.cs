@@ -34,7 +34,7 @@ internal sealed partial class RegionCopy
                 return true;
             }
 
-            BlockSet blocks = _digests.Outvoted(Source, witness, Targets.With(Source));
+            BlockSet blocks = _digests.Outvoted(Source, witness, Targets.With(Source), Witnesses);
             if (!blocks.IsEmpty)
             {
                 Witnesses = Witnesses.Without(witness);

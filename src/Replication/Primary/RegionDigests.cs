@@ -48,12 +48,15 @@ internal sealed class RegionDigests
     /// The blocks that only a source has, without a checksum, and that a witness vouches for.
     /// </summary>
     /// <param name="all">The replicas that were compared.</param>
-    public BlockSet Outvoted(int source, int witness, ReplicaMask all)
+    /// <param name="witnesses">Those that claim as much as the source.</param>
+    public BlockSet Outvoted(int source, int witness, ReplicaMask all, ReplicaMask witnesses)
     {
         BlockSet blocks = default;
         for (int block = 0; block * Digest.SizeBytes < this[witness].Length; block++)
         {
-            if (IsDoubtful(source, block, all) && !IsDoubtful(witness, block, all) &&
+            // A source whose disk has dropped a write agrees with a replica that has missed it.
+            ReplicaMask backers = _unverified[witness].Has(block) ? all : witnesses;
+            if (IsDoubtful(source, block, backers) && !IsDoubtful(witness, block, all) &&
                 !CorruptDigest.Is(Of(witness, block), out _))
             {
                 blocks = blocks.With(block);
