@@ -34,8 +34,8 @@ internal sealed class TestCluster : IAsyncDisposable
 
     private TestCluster(int nodes, bool isApart, string? network = null, int site = 0)
     {
-        // 127.64.0.0 to 127.191.255.0: one such network for each cluster of a run.
-        network ??= $"127.{64 + Environment.ProcessId % 128}.{Interlocked.Increment(ref s_count)}";
+        // 127.64.0.0 to 127.191.255.0: one such network for each of 256 clusters in a row.
+        network ??= $"127.{64 + Environment.ProcessId % 128}.{Interlocked.Increment(ref s_count) % 256}";
         _network = isApart ? new TestNetwork(nodes, site) : null;
         Nodes =
         [

@@ -109,6 +109,20 @@ public sealed unsafe class MemoryMapping : SafeHandle
     public int Lock() =>
         Libc.Result(Libc.Lock((nint)Pointer, (nuint)LengthBytes));
 
+    /// <summary>Returns the whole pages of a part to the kernel, even if they are locked.</summary>
+    /// <param name="part">Anonymous memory that is neither registered nor in use; its bytes are lost.</param>
+    public void Discard(in IoBuffer part)
+    {
+        IoBuffer inside = Slice((long)(part.Address - (ulong)Pointer), part.LengthBytes);
+        ulong mask = (ulong)Environment.SystemPageSize - 1;
+        ulong start = (inside.Address + mask) & ~mask;
+        ulong end = (inside.Address + (ulong)inside.LengthBytes) & ~mask;
+        if (start < end)
+        {
+            _ = Libc.Advise((nint)start, (nuint)(end - start), AdviceDontNeedLocked);
+        }
+    }
+
     /// <summary>Gives up its file, but keeps its addresses, at which every access then fails.</summary>
     internal void Vacate()
     {

@@ -38,6 +38,9 @@ public sealed class RaftTransportTests : IDisposable
             _ = await accepted.ReceiveAsync(heard);
             _ = await accepted.SendAsync(heard);
             Assert.Equal([request], await reply);
+
+            // Closing alone sends nothing while another test's child, just forked, has the socket too.
+            accepted.Shutdown(SocketShutdown.Both);
         }
     }
 
