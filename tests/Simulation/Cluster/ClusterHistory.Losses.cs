@@ -30,12 +30,16 @@ internal sealed partial class ClusterHistory
 
         LossesTold += isTold ? 1 : 0;
         _world.Checker.Recovered(Newest.Groups, isTold);
-        if (isTold && !IsRestart(former!, next) && Newest.Groups.All(group =>
-            group.Nodes.Count(place => (_world.Checker.Harmed >> place & 1) != 0) < group.WriteQuorum))
+        if (isTold && !IsRestart(former!, next) &&
+            Newest.Groups.All(group => group.Nodes.Count(HasLost) < group.WriteQuorum))
         {
             throw new HistoryException("the host is told of lost writes, but too few replicas have lost any");
         }
     }
+
+    // A replica also voids its claim without a fault, when it joins and forgets what it applied out of order.
+    private bool HasLost(int place) => (_world.Checker.Harmed >> place & 1) != 0 ||
+        _hosts[place].Machine?.State.Condition == ReplicaCondition.Voided;
 
     // A remote host hears nothing from an attempt before its fence, so that must leave the signs of a loss.
     private bool AreWritesKept(PrimaryHost former, PrimaryHost next) => _retired.Concat(_primaries)
