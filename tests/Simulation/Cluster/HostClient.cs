@@ -18,6 +18,7 @@ internal sealed class HostClient : IBlockCompletion
     private readonly World.SimulationRandom _random;
     private readonly List<int> _written = [0];
     private PrimaryHost? _writer;
+    private ulong _highestEpoch;
     private int _asking;
 
     /// <summary>Creates an idle client.</summary>
@@ -50,6 +51,7 @@ internal sealed class HostClient : IBlockCompletion
     /// <summary>Sets the writer; with null, no request will be answered.</summary>
     public void Use(PrimaryHost? writer)
     {
+        _highestEpoch = Math.Max(_highestEpoch, writer?.Options.Epoch.Value ?? 0);
         if (_writer == writer)
         {
             return;
@@ -146,6 +148,10 @@ internal sealed class HostClient : IBlockCompletion
                 $"{call.Operation} of {call.Block}+{call.Count} fails, and all is well");
         }
 
+        // A writer that has heard of its start late is another host's, so it vouches for no newer writes.
+        bool isForeign =
+            call.Operation == BlockOperation.Flush && _writer!.Options.Epoch.Value < _highestEpoch;
+        status = isForeign ? BlockStatus.IoError : status;
         OkCount += status == BlockStatus.Ok ? 1 : 0;
         _world.Checker.Complete(_world.Clock.Now, call.Number, status, isRead ? call.Buffer.Span : []);
         if (isRead)
