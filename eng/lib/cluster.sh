@@ -63,7 +63,7 @@ cluster_spawn() {
     (
         trap - ERR
         # shellcheck disable=SC2016 # for the inner shell
-        in_node "$1" env QUBLK_RUN_DIR="$cluster/$1/run" setsid sh -c 'echo $$ >"$0" && exec "$@"' \
+        in_node "$1" env QUBLK_RUN_DIR="$cluster/$1/run" QUBLK_VOLATILE=on setsid sh -c 'echo $$ >"$0" && exec "$@"' \
             "$cluster/$1/$2.pid" "$qublk" "${@:3}" >>"$cluster/$1/log" 2>&1 &
     )
 }

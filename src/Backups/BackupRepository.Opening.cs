@@ -72,7 +72,7 @@ internal sealed partial class BackupRepository
     /// <param name="key">The naming key; null for a plain repository.</param>
     public static async Task<RepositoryConfig> CreateAsync(
         IObjectStore store, IReadOnlyList<AgeRecipient> recipients, NamingKey? key,
-        int format = CheckedText.NewestFormat)
+        int format = CheckedText.NewestFormat, bool isPlainByChoice = false)
     {
         await PutScriptAsync(store);
         if (key is not null)
@@ -83,11 +83,15 @@ internal sealed partial class BackupRepository
         RepositoryConfig config =
             (key is null ? RepositoryConfig.Plain : RepositoryConfig.Encrypted(recipients, key)) with
             {
-                Format = format,
+                Format = format, IsPlainByChoice = isPlainByChoice,
             };
         await PutTwiceAsync(store, ConfigKey, config.ToFile());
         return config;
     }
+
+    /// <summary>Records that a plain repository is so by choice.</summary>
+    public static Task ChoosePlainAsync(IObjectStore store, RepositoryConfig config) =>
+        PutTwiceAsync(store, ConfigKey, (config with { IsPlainByChoice = true }).ToFile());
 
     /// <summary>Makes later runs write the newest format. It can be repeated after an interruption.</summary>
     public async Task UpgradeAsync()

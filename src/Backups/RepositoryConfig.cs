@@ -18,6 +18,9 @@ internal sealed record RepositoryConfig(IReadOnlyList<AgeRecipient> Recipients, 
     /// <summary>The format of new backups. Those of an earlier one stay readable.</summary>
     public int Format { get; init; } = CheckedText.NewestFormat;
 
+    /// <summary>Whether somebody has said that it needs no encryption.</summary>
+    public bool IsPlainByChoice { get; init; }
+
     public bool IsEncrypted => Recipients.Count > 0;
 
     public static RepositoryConfig Encrypted(IReadOnlyList<AgeRecipient> recipients, NamingKey key) =>
@@ -29,6 +32,7 @@ internal sealed record RepositoryConfig(IReadOnlyList<AgeRecipient> Recipients, 
     {
         List<AgeRecipient> recipients = [];
         string? signature = null;
+        bool isChoice = false;
         int format = CheckedText.Read(file, Kind, (key, value) =>
         {
             if (key is "recipient")
@@ -39,12 +43,20 @@ internal sealed record RepositoryConfig(IReadOnlyList<AgeRecipient> Recipients, 
             {
                 signature = value.ToString();
             }
+            else if (key is "encryption")
+            {
+                isChoice = value is "none";
+            }
         });
-        return new RepositoryConfig(recipients, signature) { Format = format };
+        return new RepositoryConfig(recipients, signature) { Format = format, IsPlainByChoice = isChoice };
     }
 
     public bool IsSignedBy(NamingKey key) => IsEncrypted && Encrypted(Recipients, key).Signature == Signature;
 
-    public ReadOnlyMemory<byte> ToFile() => CheckedText.Write(Kind, Format,
-        IsEncrypted ? [.. Recipients.Select(key => $"recipient {key}"), $"signature {Signature}"] : []);
+    public ReadOnlyMemory<byte> ToFile() => CheckedText.Write(Kind, Format, this switch
+    {
+        { IsEncrypted: true } => [.. Recipients.Select(key => $"recipient {key}"), $"signature {Signature}"],
+        { IsPlainByChoice: true } => ["encryption none"],
+        _ => (string[])[],
+    });
 }

@@ -42,7 +42,7 @@ internal sealed class NbdOptions
 
     /// <summary>For commands that also serve a device.</summary>
     public static NbdOptions BesideDevice() =>
-        new($"Also serve NBD clients, in one write order with the device: {Place}", isRequired: false);
+        new($"Also let NBD clients read it: {Place}", isRequired: false);
 
     public Option<string?> Address { get; }
 

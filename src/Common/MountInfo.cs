@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using Ublk.Uring;
 
 namespace Ublk.Common;
 
@@ -24,6 +25,10 @@ internal sealed partial record MountInfo(
     // File.ReadLines would also split at a carriage return, which the kernel does not escape.
     public static IEnumerable<MountInfo> All() => File.ReadAllText("/proc/self/mountinfo")
         .Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(Parse);
+
+    /// <summary>The mount that a path lies on; null if that is unknown.</summary>
+    public static MountInfo? Of(string path) =>
+        PathStatus.MountOf(path) is { } id ? All().FirstOrDefault(mount => mount.Id == $"{id}") : null;
 
     public static MountInfo Parse(string line)
     {

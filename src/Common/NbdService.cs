@@ -102,9 +102,6 @@ internal sealed class NbdService
         }
     }
 
-    /// <inheritdoc cref="NbdExport.ShareTarget"/>
-    public IBlockTarget ShareTarget() => _server.Exports.Single().ShareTarget();
-
     /// <summary>Clients are served from now on.</summary>
     public void Open() => _listening = Background.WatchAsync("NBD listener", _server.ListenAsync(_listener));
 
@@ -168,7 +165,11 @@ internal sealed class NbdService
     private static async Task<IConnectionListener> ListenAsync(
         RingConnectionListenerFactory listeners, NbdAddress address)
     {
-        RequireFree(address);
+        if (address.SocketPath is not null)
+        {
+            RequireFree(address); // It removes a stale socket.
+        }
+
         try
         {
             return await listeners.BindAsync(address.Resolve());

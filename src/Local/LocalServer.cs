@@ -76,12 +76,11 @@ internal sealed class LocalServer : IAsyncDisposable
                 LockLimit(recoverId is not null), _time);
             nbd = await BindNbdAsync(options, backing);
             shape = await SpreadAsync(shape, options, backing);
-            var target = nbd?.ShareTarget() ?? backing.Target;
             UblkDevice device = recoverId is { } known
                 ? await UblkDevice.RecoverAsync(
-                    _driver, known, FirstLoop, target, backing.Pool, shape, counters, _time)
+                    _driver, known, FirstLoop, backing.Target, backing.Pool, shape, counters, _time)
                 : await UblkDevice.CreateAsync(
-                    _driver, FirstLoop, target, backing.Pool, shape, counters, _time);
+                    _driver, FirstLoop, backing.Target, backing.Pool, shape, counters, _time);
             local = new LocalDevice(device, backing, counters, nbd);
         }
         catch
@@ -145,7 +144,8 @@ internal sealed class LocalServer : IAsyncDisposable
             return null;
         }
 
-        var export = new NbdExport(offer.Name, options.Subject, backing.Target, NbdService.TargetRequests);
+        var export = new NbdExport(
+            offer.Name, options.Subject, backing.Target, NbdService.TargetRequests, isReadOnly: true);
         return await NbdService.BindAsync(FirstLoop, backing.Pool, [export], offer, ++_nbdServices, _time);
     }
 

@@ -98,6 +98,7 @@ internal sealed class TestNode(string name, string address, string directory, st
         start.Environment["LOG"] = Log;
         start.Environment["QUBLK_RUN_DIR"] = Run;
         start.Environment["DOTNET_TieredPGO"] = "0";
+        start.Environment["QUBLK_VOLATILE"] = "on"; // A small disk is a tmpfs.
         if (!HasDefaultLoops)
         {
             start.Environment["QUBLK_LOOPS"] = "2"; // With one, nothing would have to find the right one.

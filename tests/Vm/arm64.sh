@@ -36,7 +36,7 @@ qublk local detach 0
 head -c 4m /dev/zero | cmp - image
 
 for i in 3 2 1; do
-    QUBLK_RUN_DIR=/run/$i qublk serve --data "/tmp/$i" --listen "127.0.0.$i" >"$i.log" 2>&1 &
+    QUBLK_RUN_DIR=/run/$i qublk serve --volatile on --data "/tmp/$i" --listen "127.0.0.$i" >"$i.log" 2>&1 &
     until node "$i" status >/dev/null 2>&1; do sleep 1; done
 done
 host=$!

@@ -34,11 +34,10 @@ internal sealed class PlannedCapacity
     }
 
     /// <summary>The replicas of a new volume whose description has no number.</summary>
-    public int UsualReplicas => Math.Clamp(LastingNodes, 1, ClusterRules.UsualReplicas);
+    public int UsualReplicas => GoalRules.UsualAmong(LastingNodes);
 
     // Not GoalRules.NodesOf: that knows a member by its keys, which the status does not have.
-    private int LastingNodes => _state.Nodes.Count(node => node is
-        { IsWitness: false, HasDisk: true, Standing: NodeStanding.Active or NodeStanding.Cordoned });
+    private int LastingNodes => _state.Nodes.Count(GoalRules.Lasts);
 
     /// <summary>With how few of its replicas a new volume may begin.</summary>
     public int FewestOf(VolumeSpec wanted, int replicas)
@@ -46,13 +45,10 @@ internal sealed class PlannedCapacity
         var goal = ReplicaGoal.Of(replicas, wanted.WriteQuorum ?? 0);
         DegradePolicy degrade = wanted.Settings.Degrade ??
             DegradeRules.UsualFor(_state.Nodes.Any(node => node.IsWitness), replicas);
-        return wanted switch
-        {
-            { AllowsDegraded: true } when replicas <= LastingNodes => GoalRules.LeastOf(goal, degrade),
-            { Replicas: null, Nodes: null } =>
-                GoalRules.FirstOf(goal, degrade, _state.Nodes.Count(node => node.TakesReplicas)),
-            _ => replicas,
-        };
+        return GoalRules.FirstOf(
+            goal, degrade, _state.Nodes.Count(node => node.TakesReplicas),
+            isChosen: wanted is not { Replicas: null, Nodes: null },
+            allowsDegraded: wanted is { AllowsDegraded: true } && replicas <= LastingNodes);
     }
 
     /// <summary>Counts a new volume. Says why the cluster cannot have it; null if it can.</summary>

@@ -35,7 +35,7 @@ internal sealed class BackupInitCommand
 
     private readonly Option<bool> _noEncryption = new("--no-encryption")
     {
-        Description = "Do not encrypt; a repository in S3 needs either this or a key",
+        Description = "Do not encrypt; a repository in S3 or for encrypted volumes needs this or a key",
     };
 
     private readonly Option<int> _format = new("--format")
@@ -123,20 +123,7 @@ internal sealed class BackupInitCommand
         NamingKey? naming = namingFile is null ? null : NamingKeyOf(namingFile, hasNaming);
         if (await BackupRepository.LookAsync(store, session.Ended) is { } found)
         {
-            bool hasRecipients = found.Recipients.ToHashSet().SetEquals(recipients);
-            if (hasRecipients && keyFile is not null && !hasNaming && session.Value(Idempotency.IfNotExists))
-            {
-                using BackupRepository repository = await session.OpenAsync();
-                await repository.UnlockReadingAsync(keyFile, session.Ended);
-                repository.NamingKey!.WriteFile(namingFile!);
-                return Answer(session, false, store, found, $"its naming key is in {namingFile} again");
-            }
-
-            bool isSame = hasRecipients && (naming is null || found.IsSignedBy(naming));
-            return isSame && session.Value(Idempotency.IfNotExists) ? Answer(session, false, store, found)
-                : throw new CommandException(ExitCode.Busy, $"{store.Address} is a repository already" +
-                    (isSame ? "" : $", {(found.IsEncrypted ? "with other keys" : "without encryption")}"),
-                    "use it as it is, or name another place");
+            return await RepeatAsync(session, store, found, recipients, naming);
         }
 
         RefuseIf(store is S3Store && naming is null && !session.Value(_noEncryption),
@@ -150,14 +137,46 @@ internal sealed class BackupInitCommand
             naming?.WriteFile(namingFile!);
         }
 
-        RepositoryConfig config =
-            await BackupRepository.CreateAsync(store, recipients, naming, session.Value(_format));
+        RepositoryConfig config = await BackupRepository.CreateAsync(
+            store, recipients, naming, session.Value(_format), session.Value(_noEncryption));
         string next = $"back up with: qublk backup run {ShellWord.Quote(store.Address)} VOLUME" +
             (session.Value(CredentialsFile) is { } file
                 ? $" --credentials-file {ShellWord.Quote(file)}" : "") +
             (namingFile is null ? "" : $" --naming-key-file {ShellWord.Quote(namingFile)}");
         return Answer(session, true, store, config, keyFile is null ? [next]
             : [$"keep a copy of {keyFile} away from the cluster: without it nothing can be restored", next]);
+    }
+
+    private async Task<int> RepeatAsync(
+        RepositorySession session, IObjectStore store, RepositoryConfig found, List<AgeRecipient> recipients,
+        NamingKey? naming)
+    {
+        string? keyFile = session.Value(_keyFile), namingFile = session.Value(_namingKeyFile);
+        bool mayExist = session.Value(Idempotency.IfNotExists);
+        bool hasRecipients = found.Recipients.ToHashSet().SetEquals(recipients);
+        if (hasRecipients && keyFile is not null && !Path.Exists(namingFile) && mayExist)
+        {
+            using BackupRepository repository = await session.OpenAsync();
+            await repository.UnlockReadingAsync(keyFile, session.Ended);
+            repository.NamingKey!.WriteFile(namingFile!);
+            return Answer(session, false, store, found, $"its naming key is in {namingFile} again");
+        }
+
+        bool isSame = hasRecipients && (naming is null || found.IsSignedBy(naming));
+        if (!isSame || !mayExist)
+        {
+            throw new CommandException(ExitCode.Busy, $"{store.Address} is a repository already" +
+                (isSame ? "" : $", {(found.IsEncrypted ? "with other keys" : "without encryption")}"),
+                "use it as it is, or name another place");
+        }
+
+        if (session.Value(_noEncryption) && !found.IsPlainByChoice)
+        {
+            await BackupRepository.ChoosePlainAsync(store, found);
+            return Answer(session, false, store, found, "it takes backups of encrypted volumes from now on");
+        }
+
+        return Answer(session, false, store, found);
     }
 
     private void CheckOptions(RepositorySession session, bool hasKey)

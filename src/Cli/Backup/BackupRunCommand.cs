@@ -142,6 +142,8 @@ internal sealed class BackupRunCommand(CompletionNames names)
             ObjectStores.RequireLasting(store);
             using BackupRepository repository = await session.OpenAsync(store);
             repository.UnlockWriting(session.Value(RepositoryOptions.NamingKeyFile));
+            await PlainBackups.RequireChoiceAsync(
+                session, repository, cluster, requests.Select(one => one.Volume));
             reports = await session.AttendAsync("backing up", repository, LockKind.Run, (attendance, held) =>
                 BackUpAroundDamageAsync(session, cluster, requests, () => new(repository, held, attendance)
                 {

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Ublk.Backups;
 using Ublk.Cli.Help;
 using Ublk.Cli.Snapshot;
 using Ublk.Common;
@@ -89,8 +90,17 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
         };
         options.AddTo(command);
         return _named.Sets(
-            command, async session => new NamedSchedule { Backups = await options.ReadAsync(session) },
+            command, session => ReadAsync(session, options),
             (session, volume, wanted) => ChangeAsync(session, volume, wanted.Backups));
+    }
+
+    private async Task<NamedSchedule> ReadAsync(AdminSession session, BackupScheduleOptions options)
+    {
+        BackupScheduleSettings schedule = await options.ReadAsync(session);
+        var place = new RepositorySession(session.Parse, session.Output, session.Ended);
+        using BackupRepository repository = await place.OpenAsync();
+        await PlainBackups.RequireChoiceAsync(place, repository, session.Cluster, _named.VolumesOf(session));
+        return new NamedSchedule { Backups = schedule };
     }
 
     private Command Show()

@@ -176,8 +176,7 @@ internal static class DiskAddCommand
             // Otherwise the drain would send them to other nodes. XFS keeps a part for itself.
             double factor = (await session.Cluster.CallAsync(ClusterApi.Status, session.Ended)).Overcommit;
             long bytes = (await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended))
-                .Where(volume => volume.Replicas.Any(
-                    one => one.Node == replaced.Node && (one.Disk ?? DiskRecord.FirstName) == name))
+                .Where(volume => volume.Replicas.Any(one => one.IsOn(replaced)))
                 .Sum(volume => volume.SizeBytes);
             long needed = (long)(bytes / factor * 1.05) + (128 << 20);
             if (sizeBytes < needed)

@@ -11,14 +11,14 @@ internal sealed class RawImage : IFrozenImage
 {
     private readonly BlockImage _image;
     private readonly SafeFileHandle _file;
-    private readonly DateTime _writtenAt;
+    private readonly string _writes;
 
     /// <summary>Opens it, with a lock that keeps qublk's servers away.</summary>
     public RawImage(string path)
     {
         _image = BlockImage.Open(path, readOnly: true, DirectMode.Off, isShared: true);
         _file = File.OpenHandle(path);
-        _writtenAt = File.GetLastWriteTimeUtc(_file);
+        _writes = SignOfWrites();
     }
 
     public long SizeBytes => ImagePieces.RoundUp(_image.SizeBytes, BlockBytes);
@@ -27,11 +27,10 @@ internal sealed class RawImage : IFrozenImage
 
     public ChangeMark Mark => default;
 
-    /// <summary>Refuses a file that was written since it was opened: a copy mixes moments.</summary>
+    /// <summary>Refuses an image that was written since it was opened: a copy mixes moments.</summary>
     public void RequireUnchanged()
     {
-        // A device is opened exclusively instead, and udev changes the time of its node.
-        if (!_image.IsBlockDevice && File.GetLastWriteTimeUtc(_file) != _writtenAt)
+        if (SignOfWrites() != _writes)
         {
             throw new CommandException(ExitCode.Busy,
                 $"{_image.Path} was written while it was copied", "stop what uses it, and try again");
@@ -81,5 +80,21 @@ internal sealed class RawImage : IFrozenImage
         _file.Dispose();
         _image.Dispose();
         return ValueTask.CompletedTask;
+    }
+
+    // An exclusive opening keeps mounts away from a device, but not a guest. udev touches its node.
+    private string SignOfWrites()
+    {
+        const int WrittenSectors = 6, DiscardedSectors = 13;
+        if (!_image.IsBlockDevice)
+        {
+            return $"{File.GetLastWriteTimeUtc(_file).Ticks}";
+        }
+
+        // The kernel counts a write only when it has left the page cache.
+        RandomAccess.FlushToDisk(_file);
+        string[] counters = File.ReadAllText($"/sys/dev/block/{PathStatus.BlockDeviceAt(_image.Path)}/stat")
+            .Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        return $"{counters[WrittenSectors]} {counters[DiscardedSectors]}";
     }
 }

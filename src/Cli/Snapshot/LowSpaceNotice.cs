@@ -1,7 +1,7 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
-using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
+using Ublk.Node.Snapshots.Storage;
 
 namespace Ublk.Cli.Snapshot;
 
@@ -9,7 +9,6 @@ namespace Ublk.Cli.Snapshot;
 internal static class LowSpaceNotice
 {
     private const int MaxNamed = 5;
-    private const long LeastBytes = 1 << 20;
 
     /// <summary>The notices; the snapshots are asked for only if a disk needs one.</summary>
     public static async Task<string[]> OfAsync(AdminSession session, ClusterView cluster)
@@ -31,7 +30,7 @@ internal static class LowSpaceNotice
         var replicas = (
             from volume in volumes
             from replica in volume.Replicas
-            where replica.Node == disk.Node && (replica.Disk ?? DiskRecord.FirstName) == disk.Name
+            where replica.IsOn(disk)
             select (volume.Name, replica.Id)).ToHashSet();
         (SnapshotView View, long Bytes)[] copies =
         [
@@ -60,7 +59,7 @@ internal static class LowSpaceNotice
         IEnumerable<(SnapshotView View, long Bytes)> copies)
     {
         (SnapshotView View, long Bytes)[] oldest = [.. copies.OrderBy(copy => copy.View.TakenAt)];
-        return oldest[..(Array.FindLastIndex(oldest, copy => copy.Bytes >= LeastBytes) + 1)];
+        return oldest[..(Array.FindLastIndex(oldest, copy => copy.Bytes >= KeptCopy.LeastFreedBytes) + 1)];
     }
 
     private static string Describe((SnapshotView View, long Bytes)[] copies)

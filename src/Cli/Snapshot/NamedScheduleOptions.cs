@@ -145,7 +145,7 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         }
     }
 
-    private IEnumerable<string> VolumesOf(AdminSession session) =>
+    public IEnumerable<string> VolumesOf(AdminSession session) =>
         (session.Parse.GetValue(_volumes) ?? []).SelectMany(word => word.Split(','));
 
     private string OnlyVolume(AdminSession session) =>

@@ -24,14 +24,11 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
 
         VolumeView[] volumes =
             [.. (await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended)).Where(IsCovered)];
-        string[] lost = wanted.Backups is { } backups
-            ? await BackupsAsync(backups, volumes) : await SnapshotsAsync(volumes);
-        if (lost.Length > 0)
+        if (await DescribeAsync(volumes) is { } loss)
         {
-            string count = Phrase.Count(lost.Length, wanted.Backups is null ? "snapshot" : "backup");
             session.Confirm(
-                $"this schedule will delete {count}: {Phrase.Some(lost)}",
-                wanted.Name is null ? "volume" : "schedule", wanted.Name ?? volumes[0].Name);
+                $"this schedule {loss}", wanted.Name is null ? "volume" : "schedule",
+                wanted.Name ?? volumes[0].Name);
         }
     }
 
@@ -40,7 +37,7 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
     public static async Task<string?> OfLabelsAsync(
         AdminSession session, VolumeView volume, IReadOnlyDictionary<string, string> changes)
     {
-        if (volume.Snapshots is null)
+        if (volume is { Snapshots: null, LastBackup: null, LastBackupFailure: null })
         {
             return null;
         }
@@ -50,17 +47,19 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
         List<string> lost = [];
         foreach (NamedSchedule one in await session.Cluster.CallAsync(SnapshotApi.Schedules, session.Ended))
         {
-            if (one is { Snapshots: not null, Selector: { } selector } &&
-                LabelSelector.Matches(selector, labels) && !LabelSelector.Matches(selector, volume.Labels))
+            if (one.Selector is { } selector && LabelSelector.Matches(selector, labels) &&
+                !SchedulesOf(volume).Any(now => now.Name == one.Name && IsSameKind(now, one)) &&
+                await new ScheduleLosses(session, one).OfNewcomerAsync(volume) is { } loss)
             {
-                lost.AddRange(await new ScheduleLosses(session, one).SnapshotsAsync([volume]));
+                lost.Add($"schedule {one.Name} {loss}");
             }
         }
 
-        return lost is [] ? null
-            : $"with these labels, a schedule will delete {Phrase.Count(lost.Count, "snapshot")}: " +
-                Phrase.Some([.. lost]);
+        return lost is [] ? null : $"with these labels, {string.Join("; ", lost)}";
     }
+
+    private static bool IsSameKind(NamedSchedule one, NamedSchedule other) =>
+        one.Backups is null == other.Backups is null;
 
     private static IEnumerable<RetentionRule> RulesOf(NamedSchedule schedule) =>
         schedule.Snapshots is not { } counts ? [] :
@@ -74,6 +73,33 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
         new() { Snapshots = volume.SnapshotSchedule, Backups = volume.BackupSchedule },
         .. volume.Schedules ?? [],
     ];
+
+    private async Task<string?> DescribeAsync(VolumeView[] volumes)
+    {
+        string[] lost = wanted.Backups is { } backups
+            ? await BackupsAsync(backups, volumes) : await SnapshotsAsync(volumes);
+        string count = Phrase.Count(lost.Length, wanted.Backups is null ? "snapshot" : "backup");
+        return lost is [] ? null : $"will delete {count}: {Phrase.Some(lost)}";
+    }
+
+    // A label can be set on any host, and the repository may be within reach of only the schedule's node.
+    private async Task<string?> OfNewcomerAsync(VolumeView volume)
+    {
+        if (wanted.Backups is not null && volume is { LastBackup: null, LastBackupFailure: null })
+        {
+            return null;
+        }
+
+        try
+        {
+            return await DescribeAsync([volume]);
+        }
+        catch (Exception failure) when (wanted.Backups is { } backups && ExitCodes.Of(failure) is not null)
+        {
+            return $"may delete backups that it has made earlier in {backups.Repository}, which this host " +
+                "cannot read";
+        }
+    }
 
     private bool IsCovered(VolumeView volume) =>
         wanted.Volumes?.Contains(volume.Name, StringComparer.Ordinal) == true ||

@@ -49,7 +49,7 @@ internal sealed class VolumeAttachCommands(CompletionNames names)
         {
             Description = "Serve NBD clients on a unix socket or TCP port of that node (0.0.0.0:PORT or " +
                 "[::]:PORT for all its addresses). Without a value, use the default socket (then put this " +
-                "option after NAME)",
+                "option after NAME). Beside --ublk, they can only read",
             HelpName = "SOCKET|HOST:PORT",
             Arity = ArgumentArity.ZeroOrOne,
         };

@@ -363,7 +363,8 @@ internal sealed class VolumeCommands(CompletionNames names)
         Argument<string> name = names.Volume();
         var renamed = new Argument<string>("NEW") { Description = "New name of the volume" };
         return new Verb("rename", "Rename a detached volume",
-            "The volume keeps its snapshots and schedules.",
+            "The volume keeps its snapshots and schedules. If NEW is the former name of another volume, it " +
+            "gets that one's schedules too.",
             examples: ["volume rename db db-old"])
         {
             name, renamed, Idempotency.IfExists,

@@ -61,6 +61,8 @@ internal sealed record ReplicaView
 
     public bool IsSound() => IsWhole() && Damage is null;
 
+    public bool IsOn(DiskView disk) => Node == disk.Node && (Disk ?? DiskRecord.FirstName) == disk.Name;
+
     /// <summary>Whether it votes, or will again when it is back.</summary>
     public bool IsWanted() => Decides || IsExcluded == true;
 }

@@ -32,7 +32,7 @@ internal enum SnapshotConsistency
 internal sealed record SnapshotRequest
 {
     /// <summary>The most volumes in a group.</summary>
-    public const int MaxVolumes = 16;
+    public const int MaxVolumes = ClusterRules.MaxGroupVolumes;
 
     /// <summary>Names of 1 to 16 volumes.</summary>
     public required IReadOnlyList<string> Volumes { get; init; }

@@ -104,7 +104,8 @@ internal static class BackupCauses
     // A schedule cannot write to an encrypted repository without the naming key.
     private static IEnumerable<Finding> NotEncrypted(VolumeSituation s)
     {
-        if (ScheduleOf(s) is { NamingKeyFile: null } schedule && ScheduleRules.IsS3(schedule.Repository))
+        if (ScheduleOf(s) is { NamingKeyFile: null } schedule && (ScheduleRules.IsS3(schedule.Repository) ||
+            DiskChoice.AreEncrypted(s.Replicas.Select(replica => replica.Disk?.IsEncrypted))))
         {
             yield return Findings.Of(FindingCode.BackupNotEncrypted, Severity.Note,
                 $"the backups of volume {s.Volume}{From(schedule)} are not encrypted, so whoever can read " +

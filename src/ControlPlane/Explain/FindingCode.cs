@@ -345,7 +345,7 @@ internal static partial class FindingCode
     /// <remarks><c>qublk backup verify REPO</c> says which backups are intact.</remarks>
     public const string TrialRestoreFailed = "trial-restore-failed";
 
-    /// <summary>The backups in S3 are not encrypted, so whoever can read the bucket has the data.</summary>
+    /// <summary>Backups in S3, or those of a volume on encrypted disks, have no key.</summary>
     /// <remarks>Create another repository with <c>--key-file</c>, and back up to that.</remarks>
     public const string BackupNotEncrypted = "backup-not-encrypted";
 

@@ -71,8 +71,15 @@ internal static partial class ClusterMachine
             return StillAttached(volume);
         }
 
-        return Change.To(WithVolume(
-            state with { Volumes = [.. state.Volumes.Where(other => other != volume)] }, renamed));
+        ClusterState without = state with { Volumes = [.. state.Volumes.Where(other => other != volume)] };
+        if (rename.Level < Level19)
+        {
+            return Change.To(WithVolume(without, renamed));
+        }
+
+        var succession = new NameSuccession(without, renamed with { FormerName = volume.Name });
+        return succession.Obstacle is { } obstacle ? Change.Not(CommandStatus.Refused, obstacle)
+            : Change.To(WithVolume(succession.State, succession.Volume));
     }
 
     private static ClusterState WithVolume(ClusterState state, VolumeRecord added) => state with

@@ -11,6 +11,9 @@ internal static class ClusterRules
     /// <summary>The replicas of a new volume, unless it asks for a number or there are fewer nodes.</summary>
     public const int UsualReplicas = 3;
 
+    /// <summary>The most volumes that are cut at one moment.</summary>
+    public const int MaxGroupVolumes = 16;
+
     /// <summary>Longest name of a node or volume.</summary>
     public const int MaxNameLength = 63;
 

@@ -25,15 +25,22 @@ internal sealed class DiskChoice(
             NeedsEncryption = StaysEncrypted(rooms, volume, volume.Policies.Class),
         };
 
+    /// <summary>Whether some of a volume's disks are encrypted, and none is known to be plain.</summary>
+    /// <param name="disks">Whether each is encrypted; null if that is unknown.</param>
+    public static bool AreEncrypted(IEnumerable<bool?> disks) =>
+        disks.OfType<bool>().Distinct().ToArray() is [true];
+
     /// <summary>
-    /// Whether new copies of a volume's data need encrypted disks, because none of its replicas is known to
-    /// lie on a plain one. A class without any encrypted disk is the operator's choice against that.
+    /// Whether new copies of a volume's data need encrypted disks. A class without any encrypted disk is the
+    /// operator's choice against that.
     /// </summary>
     public static bool StaysEncrypted(IReadOnlyList<NodeCapacity> rooms, VolumeRecord volume, string? wanted)
     {
-        bool Has(bool isEncrypted) => rooms.Any(room => room.IsEncrypted == isEncrypted &&
-            volume.Replicas.Any(replica => replica.IsOn(room.Node, room.Disk)));
-        return Has(isEncrypted: true) && !Has(isEncrypted: false) &&
+        IEnumerable<bool?> own =
+            from room in rooms
+            where volume.Replicas.Any(replica => replica.IsOn(room.Node, room.Disk))
+            select room.IsEncrypted;
+        return AreEncrypted(own) &&
             rooms.Any(room => room.IsEncrypted == true && DiskRecord.Suits(room.Class, wanted));
     }
 

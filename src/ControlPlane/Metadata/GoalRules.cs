@@ -7,13 +7,14 @@ namespace Ublk.ControlPlane.Metadata;
 internal static class GoalRules
 {
     /// <summary>The nodes that take replicas now, or will again.</summary>
-    public static int NodesOf(ClusterState state) => state.Nodes.Count(
-        node => node is { IsMember: true, IsWitness: false, Standing: not NodeStanding.Draining } &&
-            node.HasDisk);
+    public static int NodesOf(ClusterState state) => state.Nodes.Count(node => node.IsMember && Lasts(node));
+
+    /// <summary>Whether a member takes replicas now, or will again.</summary>
+    public static bool Lasts(NodeRecord node) =>
+        node is { IsWitness: false, HasDisk: true, Standing: NodeStanding.Active or NodeStanding.Cordoned };
 
     /// <summary>The replicas of a new volume whose owner names no number.</summary>
-    public static int UsualIn(ClusterState state) =>
-        Math.Clamp(NodesOf(state), 1, ClusterRules.UsualReplicas);
+    public static int UsualAmong(int nodes) => Math.Clamp(nodes, 1, ClusterRules.UsualReplicas);
 
     /// <exception cref="CommandException">The cluster could never reach it.</exception>
     public static ReplicaGoal Checked(ReplicaGoal goal, ClusterState state)
@@ -45,12 +46,22 @@ internal static class GoalRules
         : goal.WriteQuorum;
 
     /// <summary>
-    /// The replicas that a volume with the usual number needs to begin with. It does not wait for nodes that
-    /// are cordoned or in maintenance; the cluster adds their replicas later.
+    /// The replicas that a new volume needs to begin with. With the usual number, it does not wait for nodes
+    /// that are cordoned or in maintenance; the cluster adds their replicas later.
     /// </summary>
     /// <param name="activeNodes">The nodes that take replicas now.</param>
-    public static int FirstOf(ReplicaGoal goal, DegradePolicy degrade, int activeNodes) =>
-        Math.Min(goal.Replicas, Math.Max(activeNodes, LeastOf(goal, degrade)));
+    /// <param name="isChosen">Whether its owner has named the number.</param>
+    public static int FirstOf(
+        ReplicaGoal goal, DegradePolicy degrade, int activeNodes, bool isChosen, bool allowsDegraded)
+    {
+        if (allowsDegraded)
+        {
+            return LeastOf(goal, degrade);
+        }
+
+        return isChosen ? goal.Replicas
+            : Math.Min(goal.Replicas, Math.Max(activeNodes, LeastOf(goal, degrade)));
+    }
 
     /// <summary>
     /// The goal after a change of the number or the quorum; null if the volume has no number.

@@ -18,6 +18,14 @@ internal static class SnapshotCopies
         !volume.IsDamaged(snapshot) && HoldersOf(snapshot, state, volume).Count(counts ?? (_ => true)) >=
         NeededBy(volume, snapshot.WantedCopies);
 
+    /// <summary>
+    /// Whether it has fewer copies than a write gets now, although nobody has asked for so few. A volume that
+    /// has excluded a replica can do no better.
+    /// </summary>
+    public static bool IsWeakerThanWrites(this SnapshotRecord snapshot, VolumeRecord volume) =>
+        snapshot.Copies.Count <
+        Math.Min(volume.Configuration.Group.WriteQuorum, NeededBy(volume, snapshot.WantedCopies));
+
     /// <summary>The fewest copies of a safe snapshot.</summary>
     public static int NeededBy(VolumeRecord volume, int? wantedCopies) =>
         Math.Min(volume.WholeGroup.WriteQuorum, wantedCopies ?? int.MaxValue);

@@ -85,6 +85,9 @@ internal sealed record VolumeRecord
     /// <summary>Its unique name.</summary>
     public required string Name { get; init; }
 
+    /// <summary>Its name before the last rename; see <see cref="NameSuccession"/>.</summary>
+    public string? FormerName { get; init; }
+
     /// <summary>The identifier that replicas use, 32 hexadecimal digits.</summary>
     public required string Id { get; init; }
 

@@ -90,12 +90,9 @@ internal sealed record VolumeClass(VolumeRequest Template, bool AllowsSharing, b
         ];
         int replicas = ReplicasAmong(nodes.Length);
         var goal = ReplicaGoal.Of(replicas, Template.WriteQuorum);
-        int needed = Template switch
-        {
-            { AllowsDegraded: true } => goal.WriteQuorum,
-            { Replicas: 0, Nodes: [] } => GoalRules.FirstOf(goal, DegradePolicy.Never, rooms.Length),
-            _ => replicas,
-        };
+        int needed = GoalRules.FirstOf(
+            goal, DegradePolicy.Never, rooms.Length, isChosen: Template is not { Replicas: 0, Nodes: [] },
+            allowsDegraded: Template.AllowsDegraded == true);
         long largest = rooms.Select(disks => disks.DefaultIfEmpty().Max()).OrderDescending()
             .ElementAtOrDefault(needed - 1);
         return new GetCapacityResponse
@@ -118,6 +115,6 @@ internal sealed record VolumeClass(VolumeRequest Template, bool AllowsSharing, b
             return Template.Replicas;
         }
 
-        return Math.Clamp(nodes, 1, ClusterRules.UsualReplicas);
+        return GoalRules.UsualAmong(nodes);
     }
 }

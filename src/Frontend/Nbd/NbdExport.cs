@@ -22,7 +22,10 @@ public sealed class NbdExport
     /// Maximum requests in flight at the target, over all clients. Together with those of the target's other
     /// users, at most <see cref="BlockLimits.MaxRequests"/>.
     /// </param>
-    /// <param name="isReadOnly">Whether writes are refused even if the target is writable.</param>
+    /// <param name="isReadOnly">
+    /// Whether writes are refused even if the target is writable. That is needed beside a device, whose page
+    /// cache would not see them.
+    /// </param>
     /// <exception cref="ArgumentException">Name or description is too long.</exception>
     public NbdExport(
         string name, string description, IBlockTarget target, int maxRequests, bool isReadOnly = false)
@@ -73,12 +76,6 @@ public sealed class NbdExport
         Math.Max(Limits.LogicalBlockBytes, Math.Max(Limits.PhysicalBlockBytes, Limits.OptimalIoBytes)));
 
     internal bool CanTrim => !IsReadOnly && Limits.MaxDiscardBytes > 0;
-
-    /// <summary>
-    /// The target as a device beside this export must use it. If the device wrote to the target directly, a
-    /// client's write to part of a block could put the block's old bytes back.
-    /// </summary>
-    public IBlockTarget ShareTarget() => new NbdSharedTarget(this);
 
     // These flags hold for any target: an operation that it lacks is emulated with those that it has.
     internal NbdTransmissionFlags FlagsFor(NbdReplyStyle style)

@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.Uring;
 
 namespace Ublk.Node.Disks;
@@ -13,7 +14,7 @@ internal static class EncryptedDevice
     {
         try
         {
-            return PathStatus.DeviceOf(directory) is { } device && IsEncrypted($"/sys/dev/block/{device}");
+            return AreEncrypted(DevicesUnder(directory));
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
@@ -21,6 +22,24 @@ internal static class EncryptedDevice
             return false;
         }
     }
+
+    // As directories of sysfs. A btrfs has a number of its own, and may have several devices.
+    private static string[] DevicesUnder(string path)
+    {
+        if (MountInfo.Of(path) is not { Type: "btrfs" } btrfs)
+        {
+            return PathStatus.DeviceOf(path) is { } device ? [$"/sys/dev/block/{device}"] : [];
+        }
+
+        string? source = PathStatus.BlockDeviceAt(btrfs.Source);
+        return Directory.GetDirectories("/sys/fs/btrfs")
+            .Select(filesystem => $"{filesystem}/devices").Where(Directory.Exists)
+            .Select(Directory.GetFileSystemEntries)
+            .FirstOrDefault(all => all.Any(one => NumberOf(one) == source)) ?? [];
+    }
+
+    private static bool AreEncrypted(string[] devices) =>
+        devices is not [] && Array.TrueForAll(devices, IsEncrypted);
 
     private static bool IsEncrypted(string device)
     {
@@ -34,13 +53,15 @@ internal static class EncryptedDevice
         {
             // A disk in a file. In a container, the file's path may mean something else, or nothing.
             string file = File.ReadAllText($"{device}/loop/backing_file").TrimEnd('\n');
-            return PathStatus.DeviceOf(file) is { } outer && $"/sys/dev/block/{outer}" != device &&
-                IsEncrypted($"/sys/dev/block/{outer}");
+            string[] outer = DevicesUnder(file);
+            return !Array.Exists(outer, one => NumberOf(one) == NumberOf(device)) && AreEncrypted(outer);
         }
 
         // LVM or RAID.
         return Directory.Exists($"{device}/slaves") &&
-            Directory.GetFileSystemEntries($"{device}/slaves") is [_, ..] below &&
-            Array.TrueForAll(below, IsEncrypted);
+            AreEncrypted(Directory.GetFileSystemEntries($"{device}/slaves"));
     }
+
+    private static string? NumberOf(string device) =>
+        File.Exists($"{device}/dev") ? File.ReadAllText($"{device}/dev").TrimEnd() : null;
 }

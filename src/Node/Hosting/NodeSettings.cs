@@ -79,6 +79,9 @@ internal sealed record NodeSettings
     /// <summary>Whether a busy I/O thread polls for a moment before it sleeps.</summary>
     public OnOff Polling { get; init; }
 
+    /// <summary>Whether a node may begin with a data directory that a reboot erases.</summary>
+    public OnOff Volatile { get; init; }
+
     /// <summary>Whether spare replicas may get short writes in batches.</summary>
     public OnOff Batching { get; init; }
 
@@ -174,6 +177,7 @@ internal sealed record NodeSettings
             HotSetBytes = Parse(configuration, Spelled(configuration, "hot-set"), DefaultHotSetBytes,
                 TryHotSet, $"a size of {Sizes.Format(MinHotSetBytes)} to {Sizes.Format(MaxHotSetBytes)}"),
             Direct = Parse(configuration, "direct", DirectMode.Auto, TryEnum, "auto, on or off"),
+            Volatile = Parse(configuration, "volatile", OnOff.Off, TryEnum, "on or off"),
             Pacing = Parse(configuration, "pacing", OnOff.On, TryEnum, "on or off"),
             Batching = Parse(configuration, "batching", OnOff.On, TryEnum, "on or off"),
             FastRecords = Parse(
@@ -302,7 +306,7 @@ internal sealed record NodeSettings
             "rebuild", "certificates", "address", "data-address", "peers", "orphans", "drills", "pacing",
             "web", "notify", "notify-severity", "telemetry", "polling", "remote", "snapshot-room", "batching",
             "fast-records", "status-timeout", "rebuild-slots", "backlog", "hot-set", "keep-free", "nvme",
-            "service-units", "service-mounts", "unit-directory",
+            "service-units", "service-mounts", "unit-directory", "volatile",
         ];
 
     private delegate bool Parser<T>(string text, out T value);

@@ -202,12 +202,9 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
             .. Own.All.Where(one => one.IsReadable).Select(one => one.Folder),
             node.Directory.Root, "/",
         ];
-        MountInfo[] mounts = [.. MountInfo.All()];
-        string? PoolOf(string place) => PathStatus.MountOf(place) is { } id
-            ? Array.Find(mounts, mount => mount.Id == $"{id}")?.Pool : null;
-        string? pool = PoolOf(path);
+        string? pool = MountInfo.Of(path)?.Pool;
         if (Array.Find(taken, other => PathStatus.DeviceOf(other) == device ||
-            (pool is not null && PoolOf(other) == pool)) is { } shared)
+            (pool is not null && MountInfo.Of(other)?.Pool == pool)) is { } shared)
         {
             throw CommandException.Unchanged(
                 $"{path} is on the same filesystem as {shared}", "mount a disk of its own there first");

@@ -25,6 +25,7 @@ internal static class ShownSettings
         ["peers"] = string.Join(',', settings.Peers),
         ["window"] = Sizes.Format(settings.WindowBytes),
         ["backlog"] = settings.BacklogBytes > 0 ? Sizes.Format(settings.BacklogBytes) : "off",
+        ["volatile"] = ValueWords.Of(settings.Volatile),
         ["pacing"] = ValueWords.Of(settings.Pacing),
         ["polling"] = ValueWords.Of(settings.Polling),
         ["batching"] = ValueWords.Of(settings.Batching),

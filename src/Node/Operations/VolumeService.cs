@@ -267,20 +267,12 @@ internal sealed class VolumeService(
         {
             { Nodes.Count: > 0 } => request.Nodes.Count,
             { Replicas: > 0 } => request.Replicas,
-            _ => GoalRules.UsualIn(state),
+            _ => GoalRules.UsualAmong(GoalRules.NodesOf(state)),
         };
         ReplicaGoal goal =
             ReplicaGoal.Of(count, request.WriteQuorum) with { RequiresDomains = request.RequiresDomains };
         return request.AllowsDegraded == true ? GoalRules.Checked(goal, state) : goal;
     }
-
-    private static int FewestFor(
-        VolumeRequest request, ReplicaGoal goal, DegradePolicy degrade, ClusterState state) => request switch
-        {
-            { AllowsDegraded: true } => GoalRules.LeastOf(goal, degrade),
-            { Replicas: > 0 } => goal.Replicas,
-            _ => GoalRules.FirstOf(goal, degrade, state.Nodes.Count(node => node.TakesReplicas)),
-        };
 
     // A drill's volume lies in the data directory if it can, because that is the disk which a drill fills.
     private static DiskChoice DisksFor(VolumeRequest request, ObservedCluster observed, ClonePlan? clone)
@@ -308,7 +300,10 @@ internal sealed class VolumeService(
         DiskChoice disks) =>
         request.Nodes.Count > 0 ? [.. request.Nodes.Select(name => DataNodeIn(state, name).Id)]
         : Placement.Require(
-            state, disks.Best, [], goal.Replicas, FewestFor(request, goal, degrade, state),
+            state, disks.Best, [], goal.Replicas,
+            GoalRules.FirstOf(
+                goal, degrade, state.Nodes.Count(node => node.TakesReplicas), isChosen: request.Replicas > 0,
+                allowsDegraded: request.AllowsDegraded == true),
             request.SizeBytes, request.RequiresDomains ? DomainSpread.Require : DomainSpread.Prefer,
             state.Nodes.FirstOrDefault(node => node.IsMember && node.Name == request.PreferredNode)?.Id,
             GoalRules.LeastOf(goal, degrade));

@@ -47,9 +47,10 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             (call, offset, buffer) => ReadAsync(call[PathParameter.ReadingId], offset, buffer, call.Ended));
     }
 
+    /// <summary>Takes a snapshot that has as many copies as a write, or leaves none.</summary>
     public Task<IReadOnlyList<SnapshotView>> CreateSnapshotAsync(
         SnapshotRequest request, CancellationToken cancellationToken) =>
-        CreateAsync(request, isScheduled: false, cancellationToken);
+        CreateAsync(request, isScheduled: false, cancellationToken, needsQuorum: true);
 
     /// <summary>Takes a snapshot that expires, and that gives way when its node's room is used up.</summary>
     public Task CreateScheduledAsync(
@@ -202,7 +203,8 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
 
     private async Task<IReadOnlyList<SnapshotView>> CreateAsync(
         SnapshotRequest request, bool isScheduled, CancellationToken cancellationToken,
-        bool mustBeUnused = false, bool isOfStandby = false, IReadOnlyList<RetentionRule>? rules = null)
+        bool mustBeUnused = false, bool isOfStandby = false, IReadOnlyList<RetentionRule>? rules = null,
+        bool needsQuorum = false)
     {
         var planner = new SnapshotPlanner(cluster, request, isKept: true, time) { IsOfStandby = isOfStandby };
         SnapshotCoordinator cut = await planner.CutAsync(cancellationToken);
@@ -227,20 +229,45 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             copies[0].Stored.Record.Replica.Volume,
             copies[0].Stored.Record.ToSnapshot(
                 copies[0].Stored.Snapshot, [.. copies.Select(one => one.Place)]) with { Rules = rules }))];
-        if (await TryRecordAsync(made, cut))
+        bool isRecorded = await TryRecordAsync(made, cut);
+        if (isRecorded)
         {
             await Task.WhenAll(
                 made.Select(one => AwaitSafeAsync(new(one.Volume, one.Snapshot.Id), cancellationToken)));
         }
 
         ClusterState state = cluster.Metadata.State;
-        return [.. made.Zip(kept, (one, copies) => new FoundSnapshot(
+        FoundSnapshot[] found = [.. made.Zip(kept, (one, copies) => new FoundSnapshot(
             state.VolumeWithId(one.Volume) ??
                 throw new CommandException(ExitCode.NotFound, "the volume was deleted meanwhile"),
-            state.Snapshot(new(one.Volume, one.Snapshot.Id)) ?? one.Snapshot, copies).ViewIn(state) with
+            state.Snapshot(new(one.Volume, one.Snapshot.Id)) ?? one.Snapshot, copies))];
+
+        // Where replicas differ, the snapshot may be what saves the data.
+        if (needsQuorum && warnings.Count == 0 &&
+            Array.Find(found, one => one.Record.IsWeakerThanWrites(one.Volume)) is { } weak)
         {
-            Warning = warnings.GetValueOrDefault(one.Volume),
-        })];
+            await UndoAsync(cut, isRecorded ? found : []);
+            throw TooFewCopies(weak);
+        }
+
+        return [.. found.Select(
+            one => one.ViewIn(state) with { Warning = warnings.GetValueOrDefault(one.Volume.Id) })];
+    }
+
+    private static CommandException TooFewCopies(FoundSnapshot weak) => new(ExitCode.Failure,
+        $"no snapshot was taken: only {Phrase.Count(weak.Record.Copies.Count, "replica")} of volume " +
+        $"{weak.Volume.Name} could keep a copy, which is fewer than its write quorum",
+        "see 'qublk disk list' for the space of the others, or accept that with --copies " +
+        $"{weak.Record.Copies.Count}");
+
+    private async Task UndoAsync(SnapshotCoordinator cut, FoundSnapshot[] recorded)
+    {
+        foreach (FoundSnapshot one in recorded)
+        {
+            await DeleteSnapshotAsync(one.Volume.Name, one.Record.Name, CancellationToken.None);
+        }
+
+        await cut.DiscardAsync();
     }
 
     // Returns a warning for the ID of each volume whose replicas differ.

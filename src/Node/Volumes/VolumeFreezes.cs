@@ -38,6 +38,13 @@ internal sealed class VolumeFreezes(VolumeHook hook, VolumeRunDirectory run, Tim
                 "set one with 'qublk serve --hook FILE', or leave out --freeze");
         }
 
+        if (await hook.AcceptsAnyStepAsync(volume, Limit))
+        {
+            throw new CommandException(ExitCode.Failure,
+                $"volume {volume} was not frozen: its hook succeeds even for a step that does not exist",
+                "let the hook fail for each step that it does not know, or leave out --freeze");
+        }
+
         Freeze freeze = Begin(volume, id);
         Task late = Task.Delay(Limit, time);
         try

@@ -106,7 +106,8 @@ internal sealed class VolumeFrontends(
         host.Run.Create();
         if (_nbd is null && Address() is { } address)
         {
-            var export = new NbdExport(request.Volume, request.Volume, target, NbdService.TargetRequests);
+            var export = new NbdExport(
+                request.Volume, request.Volume, target, NbdService.TargetRequests, request.IsDevice);
             var offer = new NbdOffer { Address = address, Name = request.Volume, Tls = TlsOf(request) };
             _nbd = await NbdService.BindAsync(loop, pool, [export], offer, NbdBufferGroup, host.Time,
                 text => VolumeLog.Said(host.Log, LogLevel.Information, request.Volume, "tls-files", text),
@@ -115,7 +116,7 @@ internal sealed class VolumeFrontends(
 
         if (request.IsDevice && _device is null)
         {
-            await StartDeviceAsync(loop, _nbd?.ShareTarget() ?? target, pool);
+            await StartDeviceAsync(loop, target, pool);
         }
 
         if (_guest is null && VhostUserPathOf(request) is { } path)

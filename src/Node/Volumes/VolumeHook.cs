@@ -64,6 +64,21 @@ internal sealed class VolumeHook(
         return problem;
     });
 
+    /// <summary>
+    /// Whether the hook succeeds for a step that does not exist. Its success then proves no freeze.
+    /// </summary>
+    public async Task<bool> AcceptsAnyStepAsync(string volume, TimeSpan limit)
+    {
+        try
+        {
+            return (await RunAsync("no-such-step", volume, null, null, null, limit)).ExitCode == 0;
+        }
+        catch (Exception failure) when (IsFailureToRun(failure))
+        {
+            return false; // The next call reports it.
+        }
+    }
+
     /// <summary>Runs the hook now, also beside a start or a stop.</summary>
     /// <returns>What went wrong; null for nothing.</returns>
     public async Task<string?> CallAsync(
@@ -78,11 +93,7 @@ internal sealed class VolumeHook(
         string what = $"{program} {step} {volume}";
         try
         {
-            ChildResult result = await ChildProcess.Piped(program, step, volume)
-                .WithEnvironment(
-                    ("QUBLK_DEVICE", device ?? ""), ("QUBLK_NBD", nbd ?? ""),
-                    ("QUBLK_VHOST_USER", guest ?? ""))
-                .RunAsync(default, MaxSaid, limit, time, CancellationToken.None);
+            ChildResult result = await RunAsync(step, volume, device, nbd, guest, limit);
             int? code = result.ExitCode;
             string said = string.Join("; ", result.LastLines(3)) is { Length: > 0 } lines
                 ? $": {lines[^Math.Min(lines.Length, MaxSaid)..]}" : "";
@@ -101,11 +112,20 @@ internal sealed class VolumeHook(
             VolumeLog.Said(log, kind.LogLevel, volume, kind.Name, logged);
             return code == 0 ? null : text;
         }
-        catch (Exception failure) when (ExitCodes.Of(failure) is not null ||
-            failure is System.ComponentModel.Win32Exception)
+        catch (Exception failure) when (IsFailureToRun(failure))
         {
             log.Tell(events, volume, EventKinds.HookFailed, $"{what} cannot be run: {failure.Message}");
             return $"{what} cannot be run: {failure.Message}";
         }
     }
+
+    private static bool IsFailureToRun(Exception failure) =>
+        ExitCodes.Of(failure) is not null || failure is System.ComponentModel.Win32Exception;
+
+    private Task<ChildResult> RunAsync(
+        string step, string volume, string? device, string? nbd, string? guest, TimeSpan limit) =>
+        ChildProcess.Piped(program!, step, volume)
+            .WithEnvironment(
+                ("QUBLK_DEVICE", device ?? ""), ("QUBLK_NBD", nbd ?? ""), ("QUBLK_VHOST_USER", guest ?? ""))
+            .RunAsync(default, MaxSaid, limit, time, CancellationToken.None);
 }

@@ -73,17 +73,26 @@ public static class FileExtents
     }
 
     /// <summary>
-    /// The room that a file takes beyond what another has at the same offsets. Over a chain of clones, each
+    /// The room that a file takes beyond what others have at the same offsets. Over a chain of clones, each
     /// compared with the next, this counts every block once.
     /// </summary>
-    /// <param name="otherPath">The other file; it need not exist.</param>
+    /// <param name="otherPaths">The other files; they need not exist.</param>
     /// <exception cref="IOException">A file cannot be opened.</exception>
-    public static long BytesBeyond(string path, string? otherPath)
+    public static long BytesBeyond(string path, params ReadOnlySpan<string?> otherPaths)
     {
         long bytes = BlockImage.AllocatedBytesOf(path);
-        foreach ((long start, long end) in otherPath is null ? [] : Common(path, otherPath))
+        List<(long Start, long End)> shared = [];
+        foreach (string? other in otherPaths)
         {
-            bytes -= end - start;
+            shared.AddRange(other is null ? [] : Common(path, other));
+        }
+
+        shared.Sort();
+        long counted = 0;
+        foreach ((long start, long end) in shared)
+        {
+            bytes -= Math.Max(0, end - Math.Max(start, counted));
+            counted = Math.Max(counted, end);
         }
 
         return Math.Max(0, bytes);

@@ -85,6 +85,26 @@ public sealed class ConsentTests
     }
 
     [Fact]
+    public async Task ALabelWhoseScheduleWouldPruneNeedsConsent()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode node = cluster.Alpha;
+            OneNodeRepository repository = await OneNodeRepository.MakeAsync(node);
+            (string old, byte[] bytes) = await repository.FillAndScheduleAsync(1, "--keep-last 7", "gold");
+            (await node.TypeAsync($"backup schedule set {repository.Root} --name gold -l tier --keep-last 1"))
+                .Done();
+            (await node.TypeAsync("volume label db tier=gold")).Refused(Usage, $"1 backup: {old}", "--yes");
+            Directory.Move(repository.Root, $"{repository.Root}.away");
+            (await node.TypeAsync("volume label db tier=gold")).Refused(Usage, "may delete backups", "--yes");
+            (await node.TypeAsync("volume label db owner=shop")).Done();
+            Directory.Move($"{repository.Root}.away", repository.Root);
+            await repository.HoldsAsync(old, bytes);
+        });
+    }
+
+    [Fact]
     public Task ALowerCountOfRecoveryPointsNeedsConsent() => SmallSites.RunAsync(async (a, b) =>
     {
         byte[] first = await a.CreateFullAsync("db", 1, seed: 1);

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Text.Json;
 using Ublk.Node.Disks;
 using Ublk.Testing;
+using Ublk.Tests.Cluster.Backups;
 using Ublk.Tests.Cluster.Findings;
 using Ublk.Tests.Cluster.Nvme;
 using Ublk.Tests.Cluster.Snapshots;
@@ -164,6 +165,46 @@ public sealed class ExposureTests
             // A class of plain disks is a choice.
             await cluster.Gamma.DoAsync("disk", "add", cluster.Gamma.Data, "--class", "plain");
             (await alpha.TypeAsync("volume create copy --from db@one --node gamma --class plain")).Done();
+        });
+    }
+
+    [Fact]
+    public async Task AnEncryptedVolumeGetsPlainBackupsOnlyByChoice()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "mount namespaces need root");
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            nodes: 1, set: node => ShowDisk(node, isEncrypted: true));
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode alpha = cluster.Alpha;
+            Assert.SkipWhen(EncryptedDevice.Holds(alpha.Data), "this host's disks are encrypted");
+            OneNodeRepository repository = await OneNodeRepository.MakeAsync(alpha);
+            byte[] bytes = await alpha.FillAsync("db", 8, seed: 1);
+            string choice = $"backup init {repository.Root} --no-encryption --if-not-exists";
+            (await repository.AskAsync("run", "db", "--local")).Refused(Usage, choice);
+            (await alpha.TypeAsync($"backup schedule set {repository.Root} db")).Refused(Usage, choice);
+            Assert.False(Directory.Exists($"{repository.Root}/packs"));
+
+            await alpha.DoAsync(choice.Split(' '));
+            await repository.HoldsAsync(await repository.RunAsync(), bytes);
+            (await alpha.TypeAsync($"backup schedule set {repository.Root} db")).Done();
+            _ = await alpha.TellsAsync("db", "backup-not-encrypted");
+        });
+    }
+
+    // The file of the loop device lies on the encrypted disk.
+    [Fact]
+    public async Task ABtrfsIsAsEncryptedAsItsDevice()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "mounts need root");
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            nodes: 2, diskMebibytes: 300, filesystem: "btrfs",
+            set: node => ShowDisk(node, isEncrypted: node.Name == "alpha"));
+        await cluster.GuardAsync(async () =>
+        {
+            JsonElement nodes = await cluster.Alpha.GetAsync("nodes");
+            Assert.Equal([true, false], nodes.EnumerateArray().Select(
+                node => node.GetProperty("disks")[0].GetProperty("isEncrypted").GetBoolean()));
         });
     }
 

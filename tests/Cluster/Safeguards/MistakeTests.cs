@@ -1,3 +1,4 @@
+using System.Text.Json;
 using Ublk.Tests.Cluster.Backups;
 using Ublk.Tests.Cluster.Exports;
 using Ublk.Tests.Cluster.Monitoring;
@@ -30,6 +31,83 @@ public sealed class MistakeTests
             $"{Directory.CreateDirectory($"{alpha.Run}/devices").FullName}/db",
             (await Qublk.ToolAsync("findmnt", "-no", "SOURCE", served.Mount)).Done().Output.Trim());
         (await alpha.AskAsync("disk", "add", served.Mount)).Refused(Busy, "is on volume db");
+    });
+
+    [Fact]
+    public async Task ANodeInMemoryIsRefused()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "mounts need root");
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            nodes: 2, strangers: 1, diskMebibytes: 64,
+            set: node => node.Settings["volatile"] = node.Name == "alpha" ? "on" : "off");
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode beta = cluster.Beta;
+            string token = (await cluster.Alpha.DoAsync("token", "create", "--json")).Json
+                .GetProperty("token").GetString()!;
+            (await beta.TypeAsync($"node init --address {beta.Address}")).Refused(Busy, "is in memory");
+            (await beta.TypeAsync($"node join {token} --address {beta.Address}")).Refused(Busy, "in memory");
+            Assert.False(beta.IsNodes);
+        });
+    }
+
+    [Fact]
+    public async Task AHookThatKnowsNoFreezeMakesNoFrozenSnapshot()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            nodes: 1, set: node => node.Settings["hook"] = "/bin/true");
+        await cluster.GuardAsync(async () =>
+        {
+            _ = await cluster.Alpha.ServeFullAsync("db", 1);
+            (await cluster.Alpha.TypeAsync("snapshot create db --freeze")).Refused(1, "does not exist");
+            Assert.Empty(await cluster.Alpha.NamesAsync());
+        });
+    }
+
+    [Fact]
+    public Task ARestoredVolumeThatTakesTheNameTakesTheSchedules() => RunAsync(async (alpha, _) =>
+    {
+        OneNodeRepository repository = await OneNodeRepository.MakeAsync(alpha);
+        (string good, byte[] bytes) = await repository.FillAndRunAsync(seed: 1);
+        byte[] spoiled = await alpha.FillAsync("db", 8, seed: 2);
+        (await alpha.TypeAsync($"backup schedule set {repository.Root} db --keep-last 3")).Done();
+        (await alpha.TypeAsync("snapshot schedule set db --name yearly --yearly 1")).Done();
+        await alpha.UntilLoggedAsync("volume db: backup-done");
+        await alpha.UntilPrintedAsync("snapshot list", "db@auto-");
+        string snapshot = Assert.Single(await alpha.NamesAsync());
+
+        (await alpha.TypeAsync($"volume create db-restored --from-backup {repository.Root}:{good}")).Done();
+        (await alpha.TypeAsync("volume detach db")).Done();
+        (await alpha.TypeAsync("volume rename db db-old")).Done();
+        (await alpha.TypeAsync("volume rename db-restored db")).Done();
+        await TestCluster.UntilVolumeAsync(
+            alpha, "db", db => db.Member("lastBackup") is not null && db.Member("snapshots") is not null,
+            "has a backup and a snapshot");
+        JsonElement backup = (await alpha.VolumeAsync("db"))!.Value.GetProperty("lastBackup");
+        await repository.HoldsAsync(backup.GetProperty("backup").GetString()!, bytes);
+        string[] names = await alpha.NamesAsync();
+        AreSame(bytes, await alpha.BytesAsync(Assert.Single(names, name => name.StartsWith("db@"))));
+        AreSame(spoiled, await alpha.BytesAsync(snapshot.Replace("db@", "db-old@")));
+    });
+
+    [Fact]
+    public Task ADeviceThatIsWrittenMeanwhileMakesNoVolume() => RunAsync(async (alpha, bench) =>
+    {
+        Assert.SkipUnless(Signals.IsRoot, "loop devices need root");
+        byte[] disk = Workbench.Disk(8 * Mebibyte);
+        await File.WriteAllBytesAsync(bench.PathOf("disk.raw"), disk);
+        const string Loop = "loop=$(losetup --find --show disk.raw) || exit; trap 'losetup -d $loop' EXIT; ";
+        const string Create = "\"$@\" volume create vm --from-image $loop --format raw";
+
+        // The writer keeps the device open, as a guest does, so its writes stay in the page cache.
+        (await bench.ShellAsync(alpha, $"{Loop}exec 3<>$loop; {{ {Create}; echo $? >code; }} & " +
+            "until [ -s code ]; do printf x 1<>$loop; done; exec 3<&-; exit $(cat code)"))
+            .Refused(Busy, "was written while it was copied");
+        Assert.Null(await alpha.VolumeAsync("vm"));
+
+        (await bench.ShellAsync(alpha, Loop + Create)).Done();
+        disk[0] = (byte)'x';
+        await Workbench.AssertHoldsAsync(alpha, "vm", disk, disk.Length);
     });
 
     [Fact]

@@ -96,12 +96,17 @@ public sealed class LastingSnapshotTests
         await cluster.AllHaveAsync("db", bytes);
         await Task.WhenAll(cluster.Disks.Skip(1).Select(disk => disk.LeaveAsync(FloorOf(alpha) + Mebibyte)));
 
-        // The command waits for the copies that can be made.
-        Assert.Equal(SnapshotState.AtRisk, (await alpha.TakeAsync(Of("db", "template")))[0].State);
+        // The command waits for the copies that can be made, and keeps no snapshot with too few.
+        (await alpha.TypeAsync("snapshot create db --name weak")).Refused(1, "only 1 replica", "--copies 1");
+        Assert.Empty(await alpha.NamesAsync());
+        Assert.Empty(alpha.SnapshotFiles());
+        await alpha.DoAsync("snapshot", "schedule", "set", "db", "--yearly", "1");
+        await alpha.UntilPrintedAsync("snapshot list", "at-risk");
+        string name = Assert.Single(await alpha.NamesAsync());
         cluster.Disks[1].MakeRoom();
-        await cluster.Beta.UntilLoggedAsync("snapshot db@template is copied to node beta");
-        AreSame(bytes, ImageFile.BytesOf(SnapshotCluster.ImageOf(cluster.Beta, "template")!));
-        Assert.DoesNotContain("db@template", cluster.Gamma.ReadLog(), StringComparison.Ordinal);
+        await cluster.Beta.UntilLoggedAsync($"snapshot {name} is copied to node beta");
+        AreSame(bytes, ImageFile.BytesOf(SnapshotCluster.ImageOf(cluster.Beta, name.Split('@')[1])!));
+        Assert.DoesNotContain(name, cluster.Gamma.ReadLog(), StringComparison.Ordinal);
     });
 
     [Fact]
@@ -121,6 +126,15 @@ public sealed class LastingSnapshotTests
                 string said = (await node.TypeAsync($"snapshot rollback {volume}@old --yes")).Done().Output;
                 Assert.Contains($"'qublk snapshot keep {volume}@undo-", said, StringComparison.Ordinal);
             }
+
+            await node.DoAsync("volume", "create", "later", "--size", "2M");
+            _ = await node.TakeAsync(Of("later", "old"));
+            Outcome begun = await node.DoAsync("snapshot", "rollback", "later@old", "--yes", "--no-wait");
+            Assert.Contains("stays for 7 days", begun.Text, StringComparison.Ordinal);
+            await TestCluster.UntilAsync(
+                node, status => status.Member("jobs") is not { } jobs || jobs.EnumerateArray().All(
+                    job => job.GetProperty("stage").GetString() == "done"), "the rollback has ended");
+            await node.DoAsync("volume", "delete", "later", "--yes");
 
             string[] undo = [.. (await node.NamesAsync()).Where(name => name.Contains("@undo-"))];
             await node.DoAsync("snapshot", "keep", undo[1]);

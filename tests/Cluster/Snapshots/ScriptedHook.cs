@@ -11,7 +11,7 @@ internal sealed class ScriptedHook : IDisposable
     {
         _ = ShellScript.Write(Program, $"""
             cd {_directory.FullName}
-            case $1 in start | stop) exit 0 ;; esac
+            case $1 in start | stop) exit 0 ;; freeze | thaw) ;; *) exit 2 ;; esac
             echo "$1 $2" >>calls
             [ -e "$1" ] || exit 0
             mv "$1" "$1.now"

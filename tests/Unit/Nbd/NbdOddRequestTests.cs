@@ -8,15 +8,11 @@ using Xunit;
 namespace Ublk.Tests.Unit.Nbd;
 
 /// <summary>Requests for parts of blocks, and requests that are longer than the pool.</summary>
-public sealed class NbdOddRequestTests : IBlockCompletion
+public sealed class NbdOddRequestTests
 {
     private const int Mebibyte = NbdWorld.Mebibyte;
 
     private static readonly NbdTransmissionOptions s_small = new() { MaxPayloadBytes = Mebibyte };
-
-    private readonly List<ulong> _completed = [];
-
-    void IBlockCompletion.OnBlockCompleted(ulong token, BlockStatus status) => _completed.Add(token);
 
     // The target completes in any order, yet the result is that of one request after the other.
     [Theory]
@@ -64,20 +60,18 @@ public sealed class NbdOddRequestTests : IBlockCompletion
     }
 
     [Fact]
-    public void OnlyRequestsForTheSameBlockWaitAlsoThoseOfADevice()
+    public void OnlyRequestsForTheSameBlockWait()
     {
         using NbdWorld world = World();
-        using IBlockTarget device = world.Export.ShareTarget();
         world.Target.IsManual = true;
         NbdClient client = world.Connect();
         client.Send(NbdCommand.Write, 1, 5, 1, 0, [1]);
-        device.Submit(new(BlockOperation.WriteZeroes, BlockRequestFlags.None, 0, 512, default, 42), this);
+        client.Send(NbdCommand.Write, 4, 0, 512, 0, new byte[512]);
         Assert.Equal(1, world.Target.InFlightCount);
         client.Send(NbdCommand.Write, 2, 512, 512, 0, new byte[512]);
         client.Send(NbdCommand.Write, 3, 512, 512, 0, new byte[512]);
         Assert.Equal(3, world.Target.InFlightCount);
         world.Target.CompleteAll();
-        Assert.Equal([42ul], _completed);
         Assert.Equal(new byte[1024], world.Target.Bytes[..1024]);
     }
 

@@ -13,6 +13,8 @@ full=${FULL:-0}
 store=/mnt/store
 # An emulated daemon that is healthy may need longer than the default.
 export QUBLK_STATUS_TIMEOUT=2s
+# Some scenarios keep a node in memory.
+export QUBLK_VOLATILE=on
 
 # With the time since the beginning.
 say() { printf -- '--- %3d s: %s\n' "$SECONDS" "$*"; }

@@ -11,8 +11,7 @@ uri="nbd+unix:///disk?socket=$socket"
 megabytes=$(pick 64 512)
 size=$((megabytes << 20))
 
-# all_same FILE...: device, NBD and the files have the same bytes. Past the page cache of the device, which
-# knows nothing of what comes over NBD.
+# all_same FILE...: device, NBD and the files have the same bytes.
 all_same() {
     local file
     sync "$@"
@@ -23,26 +22,19 @@ all_same() {
     nbdcopy "$uri" - | cmp - "$1" || fail 'NBD and the device differ'
 }
 
-# both_at_once FILE...: fio verifies what it writes to one half by the device and to the other over NBD; then
-# both write to the same blocks, and whichever came last came last everywhere.
+# both_at_once FILE...: fio verifies what it writes to the device while NBD clients read. They cannot write, because
+# the device's page cache would not see that.
 both_at_once() {
-    local half=$((megabytes / 2)) amount job
-    amount=$(pick 8M 1G)
-    local common=(--direct=1 --iodepth=16 --rw=randwrite --bsrange=4k-128k --blockalign=4k
-        --norandommap --serialize_overlap=1 --verify=xxhash --verify_backlog=64 --verify_fatal=1
-        --size="${half}M" --io_size="$amount" --verify_state_save=0 --randrepeat=0 --randseed="$seed")
-    fio --output=/tmp/fio.device --name=device --filename="$dev" --ioengine=libaio "${common[@]}" &
+    local job
+    fio --output=/tmp/fio.device --name=device --filename="$dev" --ioengine=libaio --direct=1 --iodepth=16 \
+        --rw=randwrite --bsrange=4k-128k --blockalign=4k --norandommap --serialize_overlap=1 --verify=xxhash \
+        --verify_backlog=64 --verify_fatal=1 --io_size="$(pick 8M 1G)" --verify_state_save=0 --randrepeat=0 \
+        --randseed="$seed" &
     job=$!
-    run_fio --name=nbd --ioengine=nbd --uri="$uri" --offset="${half}M" "${common[@]}"
+    nbdcopy "$uri" null:
     wait "$job" || fail "fio on the device: $(cat /tmp/fio.device)"
-    all_same "$@"
-
-    common=(--direct=1 --iodepth=16 --rw=randwrite --bs=4k --norandommap --size=4M
-        --io_size="$(pick 4M 256M)")
-    fio --output=/tmp/fio.device --name=device --filename="$dev" --ioengine=libaio "${common[@]}" &
-    job=$!
-    run_fio --name=nbd --ioengine=nbd --uri="$uri" --buffer_pattern=0x5a "${common[@]}"
-    wait "$job" || fail "fio on the device: $(cat /tmp/fio.device)"
+    nbdinfo --is read-only "$uri" || fail 'the export beside a device is writable'
+    expect_code 1 nbdsh -u "$uri" -c 'h.set_strict_mode(0)' -c 'h.pwrite(b"x" * 4096, 0)'
     all_same "$@"
 }
 
@@ -83,10 +75,6 @@ dev=$(attach "$image" --nbd "$socket" --nbd-name disk)
 
 dd if=/dev/urandom of="$dev" bs=1M count=16 seek=32 oflag=direct status=none
 all_same "$image"
-dd if=/dev/urandom of=/tmp/part bs=1M count=16 status=none
-nbdcopy --flush /tmp/part "$uri"
-all_same "$image"
-cmp -n $((16 << 20)) /tmp/part "$dev" || fail 'what came over NBD is not on the device'
 both_at_once "$image"
 say "image: $megabytes MiB, the same bytes on the device, over NBD and in the image"
 

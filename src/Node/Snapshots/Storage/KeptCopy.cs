@@ -105,26 +105,17 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
             long bytes = FileExtents.BytesBeyond(files.Image, next);
 
             // A template has many clones, and usually nothing of its own.
-            bool mayBeCloned = bytes >= LeastFreedBytes && clones is not [];
-            return (mayBeCloned ? CountImageBeyond([next, .. clones]) : bytes) + CountBesideImage(newer);
+            if (bytes >= LeastFreedBytes && clones is not [])
+            {
+                bytes = FileExtents.BytesBeyond(files.Image, [next, .. clones]);
+            }
+
+            return bytes + CountBesideImage(newer);
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
             return 0; // It is being deleted; or its next reader learns what is wrong.
         }
-    }
-
-    private long CountImageBeyond(string[] others)
-    {
-        (long bytes, long counted) = (DataBytes, 0);
-        var shared = others.SelectMany(other => FileExtents.Common(files.Image, other));
-        foreach ((long start, long end) in shared.Order())
-        {
-            bytes -= Math.Max(0, end - Math.Max(start, counted));
-            counted = Math.Max(counted, end);
-        }
-
-        return Math.Max(0, bytes);
     }
 
     private long CountBesideImage(KeptCopy? newer)
