@@ -81,10 +81,17 @@ internal sealed class TestNetwork : IDisposable
     }
 
     /// <summary>Lets a firewall drop what one node sends to the ports of another, but no replies.</summary>
-    public Task BlockCallsAsync(int from, int to) => Qublk.ToolAsync(
-        "nsenter", $"--net=/run/netns/{SpaceOf(to).Name}", "nft",
+    public Task BlockCallsAsync(int from, int to) =>
+        DropInputAsync(to, $"ip saddr {AddressOf(from)} tcp dport 7450-7452");
+
+    /// <summary>Lets a node's firewall drop the packets that match a rule of nft.</summary>
+    public Task DropInputAsync(int node, string match) => Qublk.ToolAsync(
+        "nsenter", $"--net=/run/netns/{SpaceOf(node).Name}", "nft",
         "add table ip test; add chain ip test in { type filter hook input priority 0; }; " +
-        $"add rule ip test in ip saddr {AddressOf(from)} tcp dport 7450-7452 drop");
+        $"add rule ip test in {match} drop");
+
+    public Task AcceptInputAsync(int node) => Qublk.ToolAsync(
+        "nsenter", $"--net=/run/netns/{SpaceOf(node).Name}", "nft", "delete table ip test");
 
     /// <summary>Forbids or allows a node's own questions. It still replies, and reaches replicas.</summary>
     public void BlockQuestions(int node, bool isBlocked) => SpaceOf(node).Configure(

@@ -35,6 +35,9 @@ internal sealed record Heartbeat
     /// <summary>Why its log does not run, if it is a voter; otherwise null.</summary>
     public LogFault? LogFault { get; init; }
 
+    /// <summary>Null unless it is a voter whose log runs.</summary>
+    public LogProgress? Log { get; init; }
+
     /// <summary>The volumes whose NVMe host is connected to it; null if it does not serve NVMe/TCP.</summary>
     public HashSet<string>? NvmePaths { get; init; }
 

@@ -75,9 +75,13 @@ internal sealed record NodeView
     public required bool IsVoter { get; init; }
 
     /// <summary>
-    /// Why this voter's log does not run, and what mends it; absent if it runs. It does not vote meanwhile.
+    /// Why this voter's log does not run or keep up, and what mends it; else absent. It does not vote
+    /// meanwhile.
     /// </summary>
     public string? LogProblem { get; init; }
+
+    /// <summary>True if it misses changes of the metadata, and so gets no new work; else absent.</summary>
+    public bool? IsLagging { get; init; }
 
     /// <summary>Whether it is the metadata leader.</summary>
     public required bool IsLeader { get; init; }
@@ -145,6 +149,10 @@ internal sealed record NodeView
     /// <summary>Whether it answers, or is known to run behind a broken link.</summary>
     public bool IsRunning() => IsReachable || Unreached is not null;
 
+    /// <summary>Whether it can be given a volume or a replica now.</summary>
+    public bool TakesWork() =>
+        this is { IsReachable: true, IsLagging: null, IsWitness: false, Standing: NodeStanding.Active };
+
     /// <summary>False if its link to a node is known to be broken.</summary>
     public bool Reaches(string node) => Unreached?.Contains(node, StringComparer.Ordinal) != true;
 
@@ -178,6 +186,11 @@ internal sealed record NodeView
 
     private string? RefusalOf(DiskView disk)
     {
+        if (IsLagging == true)
+        {
+            return Laggard.StateProblem;
+        }
+
         if (disk.IsDraining)
         {
             return $"has a disk that is being drained ({disk.Name})";

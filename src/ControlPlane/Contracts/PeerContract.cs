@@ -283,6 +283,9 @@ internal sealed record NodeReport
     /// <inheritdoc cref="NodeView.LogProblem"/>
     public string? LogProblem { get; init; }
 
+    /// <summary>The nodes that it sees lag, if it is a voter.</summary>
+    public IReadOnlyList<Laggard>? Laggards { get; init; }
+
     public string? Disk { get; init; }
 
     /// <summary>Its disks, of which the figures above are the sums.</summary>

@@ -30,6 +30,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
     private LinkWatch Links => field ??= new LinkWatch(_watch, options);
 
+    private ProgressWatch Progress => field ??= new ProgressWatch(self, _watch, Links, options);
+
     private HostChoice Hosts => field ??= new HostChoice(_watch);
 
     private StuckHosts Stuck => field ??= new StuckHosts(_watch, options);
@@ -38,6 +40,9 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
     /// <inheritdoc cref="LinkWatch.Broken"/>
     public IReadOnlyList<NodeLink> BrokenLinks => Links.Broken;
+
+    /// <summary>The nodes that do not keep up with the metadata.</summary>
+    public IReadOnlyList<Laggard> Laggards => Progress.Laggards;
 
     /// <summary>The reported notes that still apply.</summary>
     public IReadOnlyList<ControlNote> Notes => [.. _told.Values];
@@ -66,8 +71,15 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     public IReadOnlyList<string> BadDisksOf(uint node) => _watch.BeatOf(node)?.BadDisks ?? [];
 
     /// <inheritdoc cref="SynchronizedController.LogFaultOf"/>
-    public LogFault? LogFaultOf(uint node, long nowMs) =>
-        _watch.IsThere(node, nowMs) ? _watch.BeatOf(node)?.LogFault : null;
+    public LogFault? LogFaultOf(uint node, long nowMs)
+    {
+        if (Laggards.Any(one => one.Node == node && one.LacksLog))
+        {
+            return new LogFault(Laggard.LogProblem, IsLost: false);
+        }
+
+        return _watch.IsThere(node, nowMs) ? _watch.BeatOf(node)?.LogFault : null;
+    }
 
     /// <summary>Whether a decision may become due before the next heartbeat.</summary>
     public bool IsAlert(long nowMs) => _watch.IsAnyLate(nowMs);
@@ -92,6 +104,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     {
         _watch.Pass(moment.NowMs, moment.Voters);
         Links.Pass(moment);
+        Progress.Pass(moment);
+        moment = moment with { Laggards = moment.Laggards ?? Laggards };
         for (int i = 0; i < moment.State.Nodes.Count; i++)
         {
             NodeRecord node = moment.State.Nodes[i];
@@ -107,7 +121,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             _watch.Meet(leader, moment.NowMs);
         }
 
-        List<ControlNote> notes = [.. ReturnsIn(moment), .. Links.TakeNotes(moment)];
+        List<ControlNote> notes =
+            [.. ReturnsIn(moment), .. Links.TakeNotes(moment), .. Progress.TakeNotes(moment)];
         if (!moment.Leads || !_watch.IsSteady)
         {
             _told.Clear();
@@ -244,7 +259,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
     private bool LacksPath(ControlMoment moment, VolumeRecord volume)
     {
-        if (!Hosts.IsPathElsewhere(moment.State, volume, moment.NowMs))
+        if (!Hosts.IsPathElsewhere(moment, volume))
         {
             _ = _pathless.Remove(volume.Name);
             return false;

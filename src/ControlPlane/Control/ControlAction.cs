@@ -48,8 +48,13 @@ internal sealed record ControlMoment(
     /// <summary>The broken links, for a forecast; null for those that the heartbeats show.</summary>
     public IReadOnlyList<NodeLink>? BrokenLinks { get; init; }
 
+    /// <summary>The laggards, for a forecast; null for those that the heartbeats show.</summary>
+    public IReadOnlyList<Laggard>? Laggards { get; init; }
+
     /// <summary>The volumes to decide about, if a forecast needs only some; null for all.</summary>
     public IReadOnlyList<VolumeRecord>? Only { get; init; }
+
+    public Laggard? LagOf(uint node) => Laggards?.FirstOrDefault(one => one.Node == node);
 }
 
 /// <summary>The result of one decision of the controller.</summary>

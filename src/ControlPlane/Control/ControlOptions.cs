@@ -41,6 +41,12 @@ internal sealed record ControlOptions
     public int BrokenLinkMs { get; init; } = 6000;
 
     /// <summary>
+    /// How long a node may lack a change of the metadata, or a voter its leader, before it counts as failed.
+    /// An election and a commit on a disk whose syncs take 2 s must fit.
+    /// </summary>
+    public int LagMs { get; init; } = 8000;
+
+    /// <summary>
     /// How long a host that has got a volume by a failover may get nowhere with it, before the next is tried.
     /// </summary>
     public int StuckHostMs { get; init; } = 15_000;

@@ -84,7 +84,7 @@ internal sealed record FailoverForecast(
 
             var moment = new ControlMoment(now.State, now.Voters, ms > 0, pastMs + ms, now.UnixMs + ms)
             {
-                Only = served, BrokenLinks = broken,
+                Only = served, BrokenLinks = broken, Laggards = now.Laggards ?? [],
             };
             ControlPlan plan = controller.Decide(moment);
             foreach (ControlAction action in plan.Actions
@@ -117,7 +117,7 @@ internal sealed record FailoverForecast(
     {
         uint[] working =
         [
-            .. now.Voters.Where(voter => voter != lost &&
+            .. now.Voters.Where(voter => voter != lost && now.LagOf(voter) is not { LacksLog: true } &&
                 live.Any(node => node.Beat.Node == voter && node.Beat.LogFault is null)),
         ];
         return working

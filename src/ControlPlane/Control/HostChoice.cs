@@ -43,10 +43,11 @@ internal sealed class HostChoice(NodeWatch watch)
         }
 
         AttachmentRecord attachment = volume.Attachment!;
-        NodeRecord[] fit = [.. state.Nodes.Where(node => IsFit(node, attachment, nowMs))];
+        NodeRecord[] fit = [.. state.Nodes.Where(node => IsFit(node, attachment, moment))];
         if (fit.Length == 0)
         {
             return "no other node can take over: no reachable node is active" +
+                (moment.Laggards is [_, ..] ? " and keeps up with the metadata" : "") +
                 (attachment.IsDevice ? " and has a ublk driver" : "") +
                 (attachment.Nvme is null ? "" : " and serves NVMe/TCP");
         }
@@ -108,10 +109,10 @@ internal sealed class HostChoice(NodeWatch watch)
     }
 
     /// <summary>Whether a volume's NVMe host reaches a fit node, but not its writer.</summary>
-    public bool IsPathElsewhere(ClusterState state, VolumeRecord volume, long nowMs) =>
-        volume.Attachment is { Nvme: not null } now && watch.IsThere(now.Node, nowMs) &&
+    public bool IsPathElsewhere(ControlMoment moment, VolumeRecord volume) =>
+        volume.Attachment is { Nvme: not null } now && watch.IsThere(now.Node, moment.NowMs) &&
         !HasPath(volume, now.Node) &&
-        state.Nodes.Any(node => IsFit(node, now, nowMs) && HasPath(volume, node.Id));
+        moment.State.Nodes.Any(node => IsFit(node, now, moment) && HasPath(volume, node.Id));
 
     /// <summary>The NBD address of a volume after it moves to another node.</summary>
     /// <param name="nbd">The previous address; null for none.</param>
@@ -162,11 +163,12 @@ internal sealed class HostChoice(NodeWatch watch)
             LinksTo(state, volume, broken);
     }
 
-    private bool IsFit(NodeRecord node, AttachmentRecord attachment, long nowMs) =>
+    private bool IsFit(NodeRecord node, AttachmentRecord attachment, ControlMoment moment) =>
         node.Id != attachment.Node && !node.IsWitness && watch.BeatOf(node.Id) is { } beat &&
-        watch.IsThere(node.Id, nowMs) &&
+        watch.IsThere(node.Id, moment.NowMs) &&
         node.Standing == NodeStanding.Active &&
         (!attachment.IsDevice || beat.HasDevices) &&
+        moment.LagOf(node.Id) is not { LacksState: true } &&
         (attachment.Nvme is null || beat.NvmePaths is not null);
 
     private bool HasPath(VolumeRecord volume, uint node) =>

@@ -29,7 +29,8 @@ internal sealed class LeadHandover(uint self, NodeWatch nodes, LinkWatch links)
         }
 
         bool IsBetter(NodeRecord node) => node.Id != self && moment.Voters.Contains(node.Id) &&
-            nodes.BeatOf(node.Id) is { LogFault: null } && links.MissedBy(node.Id, nowMs) < broken.Length;
+            nodes.BeatOf(node.Id) is { LogFault: null } && moment.LagOf(node.Id) is null &&
+            links.MissedBy(node.Id, nowMs) < broken.Length;
         if (moment.State.Nodes.FirstOrDefault(IsBetter) is not { } better)
         {
             return null;

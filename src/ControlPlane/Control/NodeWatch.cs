@@ -24,6 +24,9 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
     /// <summary>Whether this node can judge silence: it is running and hears a majority.</summary>
     public bool IsSteady => _steadyMs is not null;
 
+    /// <summary>For how long it has been steady.</summary>
+    public long SteadyMs(long nowMs) => nowMs - (_steadyMs ?? nowMs);
+
     /// <summary>Advances time.</summary>
     /// <param name="voters">The metadata voters.</param>
     public void Pass(long nowMs, IReadOnlyList<uint> voters)

@@ -57,7 +57,7 @@ internal sealed class StuckHosts(NodeWatch watch, ControlOptions options)
 
         // An NVMe host and a migration choose the node themselves. Without replicas, no node would do better.
         if (volume is not { Failover: FailoverPolicy.Auto, Sharing: null, Attachment.Nvme: null } ||
-            _reported.GetValueOrDefault(host)?.Contains(volume.Name) != true || !watch.IsThere(host, nowMs) ||
+            !GetsNowhere(host, volume) || !watch.IsThere(host, nowMs) ||
             WriterNeeds.ShortageOf(volume, Works) is not null)
         {
             _ = _stuck.Remove(volume.Id);
@@ -77,4 +77,9 @@ internal sealed class StuckHosts(NodeWatch watch, ControlOptions options)
         _failed[volume.Id] = [.. FailedFor(volume), host];
         return true;
     }
+
+    // A host that has not learned of the failover reports nothing of the volume.
+    private bool GetsNowhere(uint host, VolumeRecord volume) =>
+        _reported.GetValueOrDefault(host)?.Contains(volume.Name) == true ||
+        watch.BeatOf(host)?.Revision < volume.Failovers?.Revision;
 }

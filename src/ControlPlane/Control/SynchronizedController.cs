@@ -37,6 +37,18 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         }
     }
 
+    /// <inheritdoc cref="ClusterController.Laggards"/>
+    public IReadOnlyList<Laggard> Laggards
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _controller.Laggards;
+            }
+        }
+    }
+
     /// <summary>Whether a decision may become due before the next heartbeat.</summary>
     public bool IsAlert
     {
@@ -137,7 +149,7 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         long unixMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         var moment = new ControlMoment(state, voters, Leads: true, NowMs, unixMs)
         {
-            Leader = self, BrokenLinks = BrokenLinks,
+            Leader = self, BrokenLinks = BrokenLinks, Laggards = Laggards,
         };
         return FailoverForecast.Of(moment, live, options, lost);
     }

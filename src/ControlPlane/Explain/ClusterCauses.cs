@@ -11,7 +11,7 @@ internal static class ClusterCauses
 
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =
-        [NoLeader, VoterFailed, Links, Duplicated, CertificateExpired, CertificateNotRenewed,
+        [NoLeader, VoterFailed, Lagging, Links, Duplicated, CertificateExpired, CertificateNotRenewed,
             CertificateExpires, DiskUnwritable, DiskNearlyFull, AtRisk, DiskShort, Unseen, Versions, Orphans];
 
     private static IEnumerable<Finding> NoLeader(VolumeSituation s)
@@ -38,8 +38,15 @@ internal static class ClusterCauses
     private static IEnumerable<Finding> VoterFailed(VolumeSituation s) =>
         s.Facts.Nodes.Where(node => node.LogProblem is not null).Select(node => Findings.Of(
             FindingCode.VoterFailed, Severity.Warning,
-            $"node {node.Name} does not vote on the metadata, because its log does not run: " +
-            $"{Phrase.OneLine(node.LogProblem!)}. I/O is not affected.",
+            $"node {node.Name} does not vote on the metadata: {Phrase.OneLine(node.LogProblem!)}. " +
+            "I/O is not affected.",
+            OperatorCommand.ShowNode(node.Name)));
+
+    private static IEnumerable<Finding> Lagging(VolumeSituation s) =>
+        s.Nodes.Where(node => node is { IsLagging: true, LogProblem: null }).Select(node => Findings.Of(
+            FindingCode.NodeLagging, Severity.Warning,
+            $"node {node.Name} {Laggard.StateProblem}, so volume {s.Volume} cannot fail over to it, and " +
+            "changes of its replicas wait. I/O is not affected. Check that node's link and load.",
             OperatorCommand.ShowNode(node.Name)));
 
     private static IEnumerable<Finding> Links(VolumeSituation s) =>

@@ -388,9 +388,13 @@ internal static partial class FindingCode
     /// <remarks>Run <c>systemctl start qublk</c> on stopped voters. Check <c>qublk status</c>.</remarks>
     public const string NoLeader = "metadata-no-leader";
 
-    /// <summary>A voter's log is damaged, missing or unwritable. It serves I/O, but does not vote.</summary>
+    /// <summary>A voter's log is damaged, unwritable or behind. It serves I/O, but does not vote.</summary>
     /// <remarks><c>qublk node show NODE</c> gives the cause and the remedy. Keep the log's files.</remarks>
     public const string VoterFailed = "metadata-voter-failed";
+
+    /// <summary>A running node misses changes of the metadata, so it gets no new work.</summary>
+    /// <remarks>Check its link to the voters, and its load.</remarks>
+    public const string NodeLagging = "node-lagging";
 
     /// <summary>Just enough metadata voters answer. Losing one more blocks all changes.</summary>
     /// <remarks>Start the unreachable voters. Check <c>qublk status</c>.</remarks>

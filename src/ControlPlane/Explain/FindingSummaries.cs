@@ -90,6 +90,7 @@ internal static class FindingSummaries
         [FindingCode.TakeoverPossible] = "the host does not answer; another node can take over",
         [FindingCode.TrialRestoreFailed] = "the last trial restore failed",
         [FindingCode.VoterFailed] = "a voter's metadata log has failed",
+        [FindingCode.NodeLagging] = "a node does not keep up with the metadata",
         [FindingCode.WriterEnded] = "I/O fails, because the writer has ended",
         [FindingCode.WriterFailed] = "I/O waits, because the writer cannot start",
     };

@@ -78,7 +78,7 @@ internal sealed class NodeAbsence(IReadOnlyList<NodeView> nodes, IReadOnlyList<V
     private static string WhyAway(NodeView voter) => voter switch
     {
         { MaintenanceSince: not null } => "is in maintenance",
-        { LogProblem: not null } => "has no running log",
+        { LogProblem: not null } => "has no working log",
         _ => "does not answer",
     };
 
@@ -139,11 +139,7 @@ internal sealed class NodeAbsence(IReadOnlyList<NodeView> nodes, IReadOnlyList<V
             return null;
         }
 
-        NodeView[] hosts =
-        [
-            .. nodes.Where(one => one.Id != node.Id &&
-                one is { IsReachable: true, IsWitness: false, Standing: NodeStanding.Active }),
-        ];
+        NodeView[] hosts = [.. nodes.Where(one => one.Id != node.Id && one.TakesWork())];
         string[] staying =
         [
             .. s.Deciding.Where(one => one is { IsInSync: true, NodeView.MaintenanceSince: null } &&

@@ -139,7 +139,7 @@ internal sealed class VolumeSituation
     /// A node to attach the volume to, preferably one with a reachable replica; null if there is none.
     /// </summary>
     public string? NodeToAttach => Facts.Nodes
-        .Where(node => node is { IsReachable: true, Standing: NodeStanding.Active, IsWitness: false } &&
+        .Where(node => node.TakesWork() &&
             node.Name != AttachedNode &&
             Facts.View.Attachment?.Nvme?.Paths.Any(path => path.Node == node.Name) != false)
         .OrderByDescending(node =>
@@ -152,7 +152,7 @@ internal sealed class VolumeSituation
     /// <summary>A node that can hold another replica; null if there is none.</summary>
     /// <param name="isWanted">Filters the candidates.</param>
     public string? NodeForReplica(Func<NodeView, bool> isWanted) => Facts.Nodes
-        .Where(node => node is { IsReachable: true, Standing: NodeStanding.Active, IsWitness: false } &&
+        .Where(node => node.TakesWork() &&
             !HasReplicaOn(node.Name) && node.AllDisks().Any(MayGet) && isWanted(node))
         .OrderByDescending(node => node.FreeBytes).ThenBy(node => node.Id).FirstOrDefault()?.Name;
 

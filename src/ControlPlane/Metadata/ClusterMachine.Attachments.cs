@@ -109,8 +109,11 @@ internal static partial class ClusterMachine
         return To(state, volume with
         {
             Epoch = lastEpoch,
-            Failovers = attach.Reason is null
-                ? volume.Failovers : FailoverRules.After(volume.Failovers, attach.NowMs),
+            Failovers = attach.Reason is null ? volume.Failovers
+                : FailoverRules.After(volume.Failovers, attach.NowMs) with
+                {
+                    Revision = state.Level < Level19 ? null : state.Revision + 1,
+                },
             Attachment = new AttachmentRecord
             {
                 Node = attach.Node, Nonce = attach.Nonce, Epoch = epoch, IsDevice = attach.IsDevice,

@@ -57,6 +57,9 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
     /// <summary>Whether it leads them.</summary>
     public bool IsLeader => _part?.Log.IsLeader ?? false;
 
+    /// <summary>The revision that its own log has reached; null without a running log.</summary>
+    public ulong? LogRevision => _part?.Machine.State.Revision;
+
     /// <summary>Addresses of the voters, as far as is known here.</summary>
     public IReadOnlyList<string> Voters => _part is { } part && part.Log.Voters is var voters &&
         IsAmong(voters) ? AddressesOf(voters) : _heard.Voters;

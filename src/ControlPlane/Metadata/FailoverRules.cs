@@ -7,7 +7,11 @@ namespace Ublk.ControlPlane.Metadata;
 /// Consecutive failovers; the count restarts after <see cref="FailoverRules.QuietMs"/> without one.
 /// </param>
 /// <param name="LastMs">Unix time in milliseconds of the last one.</param>
-internal sealed record FailoverHistory(int Count, long LastMs);
+internal sealed record FailoverHistory(int Count, long LastMs)
+{
+    /// <summary>The revision that has given the volume to its next host; null if that is unknown.</summary>
+    public ulong? Revision { get; init; }
+}
 
 /// <summary>That the cluster has detached a volume from a silent node.</summary>
 /// <param name="AtMs">Unix time in milliseconds.</param>

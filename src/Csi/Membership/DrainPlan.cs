@@ -307,7 +307,7 @@ internal sealed class DrainPlan(
         string[] faults =
         [
             .. away.Select(
-                one => one.LogProblem is null ? WhyUnfit(one.Name) : $"node {one.Name} has no running log"),
+                one => one.LogProblem is null ? WhyUnfit(one.Name) : $"node {one.Name} has no working log"),
             .. BrokenLinks.Among(left),
         ];
         if (faults.Length == 0 && members.Count >= VoterPlan.Three)

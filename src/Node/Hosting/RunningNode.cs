@@ -141,6 +141,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         BadDisks = _host.Replicas.Disks.All.Where(disk => disk.Health.State != DiskState.Ok)
             .Select(disk => disk.Name).ToArray() is [_, ..] bad ? bad : null,
         LogFault = Metadata.LogFault,
+        Log = Metadata.LogRevision is { } revision ? new(revision, Metadata.Leader is not null) : null,
         Heard = Control.Heard(),
         NvmePaths = Heartbeat.VolumesOf(_host.Nvme.Report()),
         Volumes = held,

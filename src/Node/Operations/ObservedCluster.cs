@@ -112,6 +112,16 @@ internal sealed class ObservedCluster
             .OrderBy(link => (link.Low, link.High)),
     ];
 
+    /// <summary>The answering nodes that some voter sees lag.</summary>
+    public IReadOnlyList<Laggard> Laggards => field ??=
+    [
+        .. from laggard in _answers.Reports.Values.SelectMany(report => report.Laggards ?? [])
+           where ReportOf(laggard.Node) is not null
+           group laggard by laggard.Node into seen
+           orderby seen.Key
+           select new Laggard(seen.Key, seen.Any(one => one.LacksState), seen.Any(one => one.LacksLog)),
+    ];
+
     public ExportAddresses ExportAddresses => field ??= new(State.Volumes);
 
     /// <summary>The metadata, with the addresses at which the nodes are reached now.</summary>
@@ -202,6 +212,7 @@ internal sealed class ObservedCluster
     public NodeView ViewOf(NodeRecord node)
     {
         NodeReport? report = ReportOf(node.Id);
+        Laggard? lag = Laggards.FirstOrDefault(one => one.Node == node.Id);
         return new NodeView
         {
             Id = node.Id,
@@ -218,7 +229,8 @@ internal sealed class ObservedCluster
                 .Select(link => _members[link.Low == node.Id ? link.High : link.Low].Name)
                 .ToArray() is [_, ..] unreached ? unreached : null,
             IsVoter = _known.Voters.Contains(node.Address, StringComparer.Ordinal),
-            LogProblem = report?.LogProblem,
+            LogProblem = report?.LogProblem ?? (lag is { LacksLog: true } ? Laggard.LogProblem : null),
+            IsLagging = lag is { LacksState: true } ? true : null,
             IsLeader = _known.Leader == node.Address,
             IsWitness = node.IsWitness,
             Version = report?.Version,

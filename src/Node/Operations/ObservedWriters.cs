@@ -57,6 +57,7 @@ internal static class ObservedWriters
         (ClusterState state, bool isDevice) = (observed.State, leaving is { IsDevice: true });
         bool MayHave(uint node) => node != leaving?.Node && state.Node(node) is { TakesData: true } &&
             observed.ReportOf(node) is { } report && !(isDevice && report.HasDevices == false) &&
+            !observed.Laggards.Any(one => one.Node == node && one.LacksState) &&
             (leaving?.Nvme is null || report.NvmePaths is not null);
         bool HasFreeAddresses(uint node) => leaving is null || observed.ExportAddresses.AreFree(
             volume.Name, leaving, observed.CurrentState.Node(leaving.Node),

@@ -32,7 +32,7 @@ internal sealed class UpgradeService(
             now.CurrentState, [.. now.Nodes.Where(node => node.IsVoter).Select(node => node.Id)], Leads: true,
             0, time.GetUtcNow().ToUnixTimeMilliseconds())
         {
-            BrokenLinks = now.BrokenLinks,
+            BrokenLinks = now.BrokenLinks, Laggards = now.Laggards,
         };
         WhatIfView losses = NodeLossForecast.Of(
             now, without: null, lost =>

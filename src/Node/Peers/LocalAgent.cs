@@ -78,6 +78,7 @@ internal sealed class LocalAgent(
             Lost = volumes.Lost,
             Control = control.Notes,
             BrokenLinks = control.BrokenLinks,
+            Laggards = control.Laggards,
             ScheduleSpaceBytes =
                 disks.ToDictionary(disk => disk.Name, Snapshots.ScheduleSpaceOf, StringComparer.Ordinal),
         });

@@ -10,6 +10,7 @@ public sealed partial class ClusterVolumeTarget
     private const long NoticesLeaseNs = 500_000_000;
 
     private readonly CopyRate[] _rates = new CopyRate[ReplicaMask.Places];
+    private readonly AnswerWatch[] _answers = new AnswerWatch[ReplicaMask.Places];
     private readonly string?[] _problems = new string?[ReplicaMask.Places];
     private readonly string?[] _damages = new string?[ReplicaMask.Places];
     private long _hadLeaseAt;
@@ -36,6 +37,12 @@ public sealed partial class ClusterVolumeTarget
             var peer = Links[place] as PeerLink;
             string? problem = peer?.Snapshot.LastFailure ?? _problems[place] ??
                 _places[place].Local?.Problem;
+            if (stage == ReplicaStage.InSync && _answers[place].IsSilent)
+            {
+                stage = ReplicaStage.Closed;
+                problem = $"it has not answered for more than {AnswerWatch.LimitSeconds} s";
+            }
+
             status.Add(new VolumePlaceStatus(
                 place, stage, peer?.EndPoint.ToString(), stage == ReplicaStage.InSync ? null : problem,
                 _damages[place])
@@ -73,7 +80,10 @@ public sealed partial class ClusterVolumeTarget
         for (int place = 0; place < _places.Length; place++)
         {
             _rates[place].Note(MissingAt(place) + SkippedAt(place), Now); // Holes are not copied.
-            if (StageOf(place) == ReplicaStage.InSync)
+            bool isInSync = StageOf(place) == ReplicaStage.InSync;
+            bool mustGrant = isInSync && Stage == PrimaryStage.Serving;
+            _answers[place].Note(mustGrant ? Volume?.Replicas.GrantedUntil(place) : null, Now);
+            if (isInSync)
             {
                 _problems[place] = null;
             }

@@ -152,6 +152,9 @@ public sealed partial class ReplicaTable
         return isNew;
     }
 
+    /// <summary>The end of a replica's last grant, in ticks of the primary's clock.</summary>
+    public long GrantedUntil(int place) => _grantedUntil[place];
+
     /// <summary>Records a grant.</summary>
     /// <param name="place">The granting replica.</param>
     /// <param name="until">Until when, in ticks of the primary's clock.</param>

@@ -41,6 +41,11 @@ internal sealed class Host
     /// <summary>Whether its log cannot be written. It then follows the others like any node.</summary>
     public bool HasFailedLog { get; set; }
 
+    public Silence? Silence { get; set; }
+
+    /// <summary>The revision at which <see cref="Silence"/> has stopped its log.</summary>
+    public ulong SilentRevision { get; set; }
+
     /// <summary>Whether it has the ublk driver.</summary>
     public bool HasDevices { get; set; } = true;
 
@@ -58,7 +63,7 @@ internal sealed class Host
     public bool IsUp => IsRunning && !IsCutOff;
 
     /// <summary>Whether its vote counts, if it is a voter.</summary>
-    public bool Votes => IsUp && !HasFailedLog;
+    public bool Votes => IsUp && !HasFailedLog && Silence is null;
 
     public bool IsMember => Cluster.State.Node(Id) is { IsMember: true };
 

@@ -32,8 +32,19 @@ internal sealed class ModelLog : INodeMetadata
     public LogFault? LogFault => _daemon.Host.HasFailedLog && _cluster.Voters.Contains(_daemon.Host)
         ? new("its log cannot be written", IsLost: false) : null;
 
+    public LogProgress? Progress => LogFault is not null || !_cluster.Voters.Contains(_daemon.Host) ? null
+        : new(
+            _daemon.Host.Silence is null ? State.Revision : _daemon.Host.SilentRevision, Leader is not null);
+
+    private bool IsHung => _daemon.Host.Silence == Silence.HungLog;
+
     public void Learn(ClusterState state)
     {
+        if (IsHung)
+        {
+            return;
+        }
+
         bool votes = _cluster.Voters.Contains(_daemon.Host);
         if (state.Revision > State.Revision ||
             (state.Revision == State.Revision && votes && !ReferenceEquals(state, State)))
@@ -47,11 +58,16 @@ internal sealed class ModelLog : INodeMetadata
     /// <summary>Hears from the leader, or notices that there is none.</summary>
     public void Refresh()
     {
+        if (IsHung)
+        {
+            return;
+        }
+
         // A voter knows only a leader that it hears itself, but takes the state from any voter.
         Host host = _daemon.Host;
         Host? leader = host.IsCutOff ? null : _cluster.Leader?.Host;
-        Leader = leader is null || (_cluster.Voters.Contains(host) && !host.Reaches(leader)) ? null
-            : leader.Address;
+        bool isDeaf = leader is not null && (!host.Reaches(leader) || host.Silence == Silence.ClosedLogPort);
+        Leader = isDeaf && _cluster.Voters.Contains(host) ? null : leader?.Address;
         if (leader is not null)
         {
             Voters = [.. _cluster.Voters.Select(voter => voter.Address)];
@@ -68,7 +84,7 @@ internal sealed class ModelLog : INodeMetadata
         ClusterState read = _cluster.State;
         await _daemon.Time.DelayAsync(_daemon.Network.LatencyTo(_daemon.Host));
         Learn(read);
-        return State;
+        return State.Revision < read.Revision ? throw NoLeader() : State;
     }
 
     public async Task<CommandAnswer> ExecuteAsync(
@@ -169,7 +185,7 @@ internal sealed class ModelLog : INodeMetadata
 
         (CommandAnswer? answer, ClusterState state) = await _daemon.Network.CallAsync(
             to, 5000, (asked, _) => AnswerAsync(asked), _ => Unknown(), ended);
-        if (answer is null || Fails())
+        if (answer is null || Fails() || IsHung)
         {
             throw Unknown();
         }

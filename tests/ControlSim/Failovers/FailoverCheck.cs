@@ -136,6 +136,7 @@ internal sealed class FailoverCheck : Check
     };
 
     private static bool IsHeard(Host host) => host is { IsUp: true, IsLossy: false, Daemon: { } daemon } &&
+        host.Silence != Silence.HungLog &&
         daemon.World.NowMs - daemon.BeganMs > BootMs && daemon.StopBeganMs is null &&
         host.Cluster.IsMajority(voter => voter is { IsUp: true, IsLossy: false } && host.Reaches(voter));
 

@@ -71,6 +71,7 @@ internal sealed class History(World world, Profile profile)
             _ = await step.TryAsync(world.Check<RecoveryCheck>().ForgetMuchAsync);
         }
 
+        await profile.EndAsync(StepIn(world.Clusters[0]));
         world.Clock.Stop();
     }
 

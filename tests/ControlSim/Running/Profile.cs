@@ -65,6 +65,11 @@ internal sealed record Profile(string Name, Verb[] Verbs)
             OwnVerbs = ServiceVerbs.All, PrepareAsync = ServiceVerbs.CreateAsync,
             Faults = ServiceVerbs.Faults, Subject = "Services", WitnessOneIn = 3,
         },
+        new("laggards", [.. VolumeVerbs.Attachments, .. VolumeVerbs.Replicas])
+        {
+            PrepareAsync = FailoverVerbs.PrepareAsync, EndAsync = SafetyTrial.RunAsync, Subject = "Laggards",
+            Faults = [.. Enumerable.Repeat(SilentFaults.All, 6).SelectMany(faults => faults)], LeastNodes = 4,
+        },
     ];
 
     /// <summary>The mistakes in the edits of this name are searched for in its histories.</summary>
@@ -91,4 +96,7 @@ internal sealed record Profile(string Name, Verb[] Verbs)
 
     /// <summary>Runs without faults, once the first cluster has its volumes.</summary>
     public Func<Step, Task> PrepareAsync { get; init; } = _ => Task.CompletedTask;
+
+    /// <summary>Runs when all is settled and checked.</summary>
+    public Func<Step, Task> EndAsync { get; init; } = _ => Task.CompletedTask;
 }

@@ -205,7 +205,7 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
                 disks.All(disk => disk.Problem is not null) ? disks.FirstOrDefault()?.Problem : null,
             CertificateExpiresAt = daemon.Time.GetUtcNow().AddDays(90),
             HasDevices = Host.HasDevices, NvmePaths = daemon.Volumes.NvmePaths,
-            Control = daemon.Control.Notes,
+            Control = daemon.Control.Notes, Laggards = daemon.Control.Laggards,
             BrokenLinks = daemon.Control.BrokenLinks, LogProblem = daemon.Log.LogFault?.Problem,
             Attachments = [.. daemon.Volumes.All.Where(one => only is null || one.Id == only.Volume)
                 .Select(one => one.Report())],

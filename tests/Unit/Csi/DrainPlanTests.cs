@@ -267,7 +267,7 @@ public sealed class DrainPlanTests
     {
         _members['b'] = _members['b'] with { View = _members['b'].View with { LogProblem = "no space" } };
         Cordon('a');
-        Assert.Equal("the metadata would lose its majority, because node b has no running log", Plan('a'));
+        Assert.Equal("the metadata would lose its majority, because node b has no working log", Plan('a'));
     }
 
     [Fact]

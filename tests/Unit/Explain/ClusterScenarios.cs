@@ -17,6 +17,7 @@ internal static class ClusterScenarios
         {
             LogProblem = "/data/metadata/raft is missing. The metadata leader gives it a new log",
         })),
+        new("node-lagging", "healthy", Healthy.Node("gamma", node => node with { IsLagging = true })),
         new("node-unseen-from-here", "healthy",
             Healthy.Node("gamma", node => node with { IsReachable = false, Problem = "no route" })),
         new("link-broken", "healthy", Healthy

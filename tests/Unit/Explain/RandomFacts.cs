@@ -119,6 +119,7 @@ internal sealed class RandomFacts(int[] choices)
             FactsBuilder.Now.AddDays(60), null, FactsBuilder.Now.AddDays(2), FactsBuilder.Now.AddDays(-2)),
         CertificateProblem = Among(null, null, "nobody\nanswers"),
         LogProblem = Among(null, null, null, "it is\ndamaged"),
+        IsLagging = Among<bool?>(null, null, null, null, true),
         Duplicate = Among(null, null, "two\ndaemons"),
         Unreached = Among<string[]?>(null, null, null, null, ["alpha"]),
         DiskProblem = Among(null, null, "no\ninode"),
