@@ -9,7 +9,7 @@ use warnings;
 use Digest::SHA qw(sha256_hex);
 use IO::Socket::UNIX;
 use JSON::PP qw(decode_json);
-use List::Util qw(all any first max min sum0 uniq);
+use List::Util qw(all any first max min sum0);
 use Socket qw(SOL_SOCKET SO_RCVTIMEO SO_SNDTIMEO);
 
 use PVE::Cluster;
@@ -43,6 +43,9 @@ use constant DISK_KEYS => [
     (map { "ide$_" } 0 .. 3), (map { "sata$_" } 0 .. 5), (map { "scsi$_" } 0 .. 30),
     (map { "virtio$_" } 0 .. 15), qw(efidisk0 tpmstate0 vmstate rootfs), (map { "mp$_" } 0 .. 255),
 ];
+
+# Has a file for each volume whose deletion has failed. All hosts see it, also while their daemons are down.
+our $MARKS = '/etc/pve/priv/qublk';
 
 push @PVE::Storage::Plugin::SHARED_STORAGE, 'qublk';
 
@@ -259,17 +262,24 @@ my sub device_of { return run_directory() . "/devices/$_[0]"; }
 
 my sub socket_of { return run_directory() . "/volumes/$_[0].nbd"; }
 
+# Maps each guest that has a disk under one of these keys to its entry there, with its options.
+my sub entries_of {
+    my ($volid, @keys) = @_;
+    my %entries;
+    while (my @some = splice(@keys, 0, MOST_KEYS)) {
+        my $disks = PVE::Cluster::get_guest_config_properties(\@some);
+        for my $vmid (keys %$disks) {
+            $entries{$vmid} = $_ for grep { /(?:\A|=)\Q$volid\E(?:,|\z)/ } values $disks->{$vmid}->%*;
+        }
+    }
+    return \%entries;
+}
+
 # The guest that uses a disk. On a shared storage that need not be the one in the disk's name, which counts if
 # it uses the disk too, or if no guest does yet. Undefined if several others do.
 my sub guest_of {
     my ($volid, $namesake) = @_;
-    my @keys = DISK_KEYS->@*;
-    my @users;
-    while (my @some = splice(@keys, 0, MOST_KEYS)) {
-        my $disks = PVE::Cluster::get_guest_config_properties(\@some);
-        push @users, grep { any { /(?:\A|=)\Q$volid\E(?:,|\z)/ } values $disks->{$_}->%* } keys %$disks;
-    }
-    @users = uniq(@users);
+    my @users = keys entries_of($volid, DISK_KEYS->@*)->%*;
     return $namesake if !@users || any { $_ == $namesake } @users;
     return @users == 1 ? $users[0] : undef;
 }
@@ -290,6 +300,23 @@ my sub whereabouts {
     return lock_of($vmid) eq 'migrate' && !is_container($vmid) ? 'arriving' : 'elsewhere';
 }
 
+my sub mark_of { return trusted("$MARKS/$_[0]"); }
+
+# Proxmox VE destroys a guest even if a disk stays, which the next guest with that VMID would then own.
+my sub is_abandoned {
+    my ($name) = @_;
+    return 0 if !-e mark_of($name);
+    PVE::Cluster::cfs_update();
+    return !entries_of($name =~ s/\./:/r, DISK_KEYS->@*, map { "unused$_" } 0 .. 255)->%*;
+}
+
+my sub refuse_abandoned {
+    my ($name) = @_;
+    die "qublk: volume $name is left from a deletion that has failed, and belongs to no guest\n"
+        if is_abandoned($name);
+    return;
+}
+
 my sub frontend_of { return $_[0]->{'qublk-frontend'} // 'ublk'; }
 
 my sub create_volume {
@@ -297,6 +324,7 @@ my sub create_volume {
     push @options, '--replicas', $scfg->{'qublk-replicas'} if $scfg->{'qublk-replicas'};
     push @options, '--class', $scfg->{'qublk-class'} if $scfg->{'qublk-class'};
     qublk('volume', 'create', $name, '--allow-degraded', @options);
+    unlink(mark_of($name));
     return;
 }
 
@@ -355,20 +383,31 @@ my sub aside_name {
     return ($volume->{name} =~ s/\..*//r) . '.deleted-' . substr($volume->{id}, 0, 16);
 }
 
+# Refused while the volume is in use.
+my sub detach_everywhere {
+    my ($cluster, $volume, $may_force) = @_;
+    return if !holders_of($volume) || $volume->{restore};
+    my $is_forced = $may_force && !any { answers($cluster, $_) } holders_of($volume);
+    # A host has died during a migration. The other one still refuses if it uses the volume.
+    my $silent = first { !answers($cluster, $_) } holders_of($volume);
+    qublk('volume', 'unshare', $volume->{name}, $silent, '--force', '--yes')
+        if $may_force && $silent && !$is_forced;
+    qublk('volume', 'detach', $volume->{name}, $is_forced ? ('--force', '--yes') : ());
+    return;
+}
+
 # Refused while the volume is in use. A deletion that only waits for a node counts as done.
 my sub delete_volume {
     my ($cluster, $volume, $may_force) = @_;
     my $name = $volume->{name};
     die "qublk: volume $name is protected; to allow its deletion: qublk volume unprotect $name\n"
         if $volume->{isProtected};
-    if (holders_of($volume) && !$volume->{restore}) {
-        my $is_forced = $may_force && !any { answers($cluster, $_) } holders_of($volume);
-        # A host has died during a migration. The other one still refuses if it uses the volume.
-        my $silent = first { !answers($cluster, $_) } holders_of($volume);
-        qublk('volume', 'unshare', $name, $silent, '--force', '--yes')
-            if $may_force && $silent && !$is_forced;
-        qublk('volume', 'detach', $name, $is_forced ? ('--force', '--yes') : ());
+    my @snapshots = $volume->{snapshots} ? qublk('snapshot', 'list', $name)->{snapshots}->@* : ();
+    if (my $unseen = first { !$_->{isScheduled} && $_->{name} !~ /\Apve-/ } @snapshots) {
+        die "qublk: volume $name has the snapshot $unseen->{name}, which Proxmox VE does not show; "
+            . "see: qublk snapshot list $name\n";
     }
+    detach_everywhere($cluster, $volume, $may_force);
 
     # The volume keeps its name until that node is back, but the next guest may need vm-VMID-cloudinit.
     if (!all { answers($cluster, $_->{node}) } $volume->{replicas}->@*) {
@@ -403,6 +442,41 @@ my sub delete_view {
     return;
 }
 
+my sub delete_views {
+    my ($cluster, $storeid, $volname) = @_;
+    my $view = qr/\A\Q$storeid\E\.view-[0-9a-f]+\.\Q$volname\E\z/;
+    delete_view($cluster, $_) for grep { /$view/ } map { $_->{name} } $cluster->{volumes}->@*;
+    return;
+}
+
+my sub abandoned_disks {
+    my ($storeid) = @_;
+    opendir(my $marks, $MARKS) or return;
+    return grep { is_abandoned("$storeid.$_") } map { /\A\Q$storeid\E\.(.+)\z/ } readdir($marks);
+}
+
+# Frees the names of abandoned disks. Their data stays, because their deletion was refused. Needs the lock.
+my sub set_abandoned_aside {
+    my ($storeid) = @_;
+    for my $volname (abandoned_disks($storeid)) {
+        my ($name, $vmid) = (volume_name($storeid, $volname), ($volname =~ DISK_NAME)[2]);
+        eval {
+            my $cluster = cluster(STATUS_LIMIT_SECONDS);
+            my $volume = find_volume($cluster, $name);
+            if ($volume && $volume->{standing} ne 'deleting') {
+                my $kept = "$storeid.kept-$vmid-" . substr($volume->{id}, 0, 16);
+                delete_views($cluster, $storeid, $volname);
+                detach_everywhere($cluster, $volume, 'may force');
+                qublk('volume', 'rename', $name, $kept);
+                warn "qublk: the data of disk $storeid:$volname is kept as volume $kept\n";
+            }
+            unlink(mark_of($name));
+            1;
+        } or warn $@;
+    }
+    return;
+}
+
 # --- The storage ---
 
 my sub check_content {
@@ -427,10 +501,8 @@ sub on_update_hook_full {
     return;
 }
 
-sub activate_storage {
-    cluster(STATUS_LIMIT_SECONDS);
-    return 1;
-}
+# A failure here would keep Proxmox VE from calling free_image, which has work to do even without the daemon.
+sub activate_storage { return 1; }
 
 # For each node that has any, the disks that may hold the storage's replicas.
 my sub disks_by_node {
@@ -453,6 +525,10 @@ my sub capacity {
 sub status {
     my ($class, $storeid, $scfg) = @_;
     my $cluster = cluster(STATUS_LIMIT_SECONDS);
+    if (abandoned_disks($storeid)) {
+        my $work = sub { set_abandoned_aside($storeid) };
+        eval { $class->cluster_lock_storage($storeid, $scfg->{shared}, 1, $work); 1 } or warn $@;
+    }
     my @nodes = disks_by_node($cluster, $scfg->{'qublk-class'} || 'any');
     my @known = grep { $_->{totalBytes} } map { @$_ } @nodes or return (0, 0, 0, 1);
     my $replicas = min($scfg->{'qublk-replicas'} // DEFAULT_REPLICAS, scalar(@nodes));
@@ -536,6 +612,7 @@ sub list_images {
         my ($volname, $owner) = $volume->{name} =~ /\A\Q$storeid\E\.((?:vm|base)-(\d+)-.+)\z/ or next;
         my $volid = "$storeid:$volname";
         next if $vollist ? !any { $_ eq $volid } @$vollist : defined($vmid) && $owner != $vmid;
+        next if is_abandoned($volume->{name});
         push @images, {
             volid => $volid, vmid => $owner, format => 'raw',
             size => $volume->{sizeBytes}, used => used_bytes($volume),
@@ -561,6 +638,7 @@ sub find_free_diskname {
 sub alloc_image {
     my ($class, $storeid, $scfg, $vmid, $format, $name, $kibibytes) = @_;
     die "qublk: disks are raw, not $format\n" if $format ne 'raw';
+    set_abandoned_aside($storeid);
     $name ||= $class->find_free_diskname($storeid, $scfg, $vmid, $format);
     die "qublk: the name '$name' must begin with vm-$vmid-\n" if $name !~ /\Avm-$vmid-/;
     # The name for a guest's RAM ends in that of its snapshot, which may not fit. Proxmox VE takes the answer.
@@ -570,9 +648,8 @@ sub alloc_image {
     return $name;
 }
 
-sub free_image {
-    my ($class, $storeid, $scfg, $volname) = @_;
-    my ($vmid, $is_base) = ($class->parse_volname($volname))[2, 5];
+my sub delete_disk {
+    my ($storeid, $volname, $vmid, $is_base) = @_;
     my $name = volume_name($storeid, $volname);
     my $cluster = cluster_after_copies("$name\@", COMMAND_LIMIT_SECONDS);
     finish_deletions($cluster);
@@ -585,15 +662,31 @@ sub free_image {
     die "qublk: the disk $storeid:$volname stays, because too few of its nodes answer to create it again; "
         . "see: qublk node list\n" if $answering < $needed && lock_of($vmid) eq 'create';
 
-    my $view = qr/\A\Q$storeid\E\.view-[0-9a-f]+\.\Q$volname\E\z/;
-    delete_view($cluster, $_) for grep { /$view/ } map { $_->{name} } $cluster->{volumes}->@*;
+    delete_views($cluster, $storeid, $volname);
     delete_volume($cluster, $volume, $is_ours);
     return;
+}
+
+sub free_image {
+    my ($class, $storeid, $scfg, $volname) = @_;
+    my ($vmid, $is_base) = ($class->parse_volname($volname))[2, 5];
+    my $mark = mark_of(volume_name($storeid, $volname));
+    if (eval { delete_disk($storeid, $volname, $vmid, $is_base); 1 }) {
+        unlink($mark);
+        return;
+    }
+    my $error = $@;
+    mkdir($MARKS);
+    open(my $file, '>', $mark) or die "${error}qublk: cannot create $mark: $!\n";
+    close($file);
+    die "${error}qublk: once no guest lists the disk, it is hidden, and kept as volume "
+        . "$storeid.kept-$vmid-ID\n";
 }
 
 sub volume_size_info {
     my ($class, $scfg, $storeid, $volname, $seconds) = @_;
     my $name = volume_name($storeid, $volname);
+    refuse_abandoned($name);
     my $volume = qublk_within($seconds || COMMAND_LIMIT_SECONDS, 'volume', 'show', $name);
     return wantarray ? ($volume->{sizeBytes}, 'raw', used_bytes($volume), undef) : $volume->{sizeBytes};
 }
@@ -638,6 +731,7 @@ sub rename_volume {
     qublk('volume', 'detach', $name);    # Refused while it is in use.
     my ($code, $answer) = attempt_after_job('volume', 'rename', $name, volume_name($storeid, $renamed));
     die "qublk: $answer\n" if $code != 0;
+    unlink(mark_of($_)) for $name, volume_name($storeid, $renamed);
     return "$storeid:$renamed";
 }
 
@@ -760,6 +854,7 @@ sub activate_volume {
     my ($class, $storeid, $scfg, $volname, $snapname) = @_;
     my ($vmid, $is_base) = ($class->parse_volname($volname))[2, 5];
     my $name = volume_name($storeid, $volname, $snapname);
+    refuse_abandoned(volume_name($storeid, $volname));
     if ($snapname) {
         my $snapshot = snapshot_of($storeid, $volname, $snapname);
         create_volume($scfg, $name, '--from', $snapshot, '--if-not-exists', '--no-wait');
@@ -773,8 +868,14 @@ sub activate_volume {
     # Any host may have what nobody writes to.
     my ($whereabouts, @options) =
         $snapname || $is_base ? ('here', '--read-only') : whereabouts("$storeid:$volname", $vmid);
+    # QEMU drops the destination's page cache, but in this mode it does not write the source's back.
+    die "qublk: the disk $storeid:$volname has cache=unsafe, so a live migration would lose writes; "
+        . "choose another cache mode, and restart the guest\n"
+        if $whereabouts eq 'arriving' && frontend_of($scfg) eq 'ublk'
+        && any { /(?:\A|,)cache=unsafe(?:,|\z)/ } values entries_of("$storeid:$volname", DISK_KEYS->@*)->%*;
     qublk_within(ATTACH_LIMIT_SECONDS, @$_)
         for activation($cluster, $volume, $whereabouts, @options, '--' . frontend_of($scfg));
+    unlink(mark_of($name));    # Its guest goes on using it.
     return 1;
 }
 
@@ -925,6 +1026,7 @@ sub volume_import {
     my $size = unpack('Q<', read_exactly($stream, 8, 'the stream'));
     # Unlike an allocation, an import is called without the lock.
     $class->cluster_lock_storage($storeid, $scfg->{shared}, COMMAND_LIMIT_SECONDS, sub {
+        set_abandoned_aside($storeid);
         my ($kind, $vmid) = $volname =~ /\A(vm|base)-(\d+)-/;
         my $is_usable = $volname =~ DISK_NAME && !find_volume(cluster(), volume_name($storeid, $volname));
         $volname = free_name($storeid, "$vmid-disk") =~ s/\Avm/$kind/r if $may_rename && $kind && !$is_usable;
@@ -940,8 +1042,8 @@ sub volume_import {
         1;
     };
     my $error = $@;
-    eval { release($name); $class->free_image($storeid, $scfg, $volname); 1 }
-        or $error .= $@ . "qublk: the disk is incomplete; delete it: pvesm free $storeid:$volname\n";
+    eval { release($name); 1 } or $error .= $@;
+    eval { $class->free_image($storeid, $scfg, $volname); 1 } or $error .= $@;
     die $error;
 }
 

@@ -67,6 +67,10 @@ public sealed class HypervisorTests : IDisposable
         Trials.OnDisksAsync(3, "ext4", cluster => ProxmoxAsync(cluster, "snapshots", "streams", "jobs"));
 
     [Fact]
+    public Task TheProxmoxPluginLeavesNoDiskToTheNextGuest() =>
+        Trials.OnDisksAsync(3, "ext4", cluster => ProxmoxAsync(cluster, "leftovers"));
+
+    [Fact]
     public Task TheProxmoxPluginSharesBlocksOnXfs() =>
         Trials.OnDisksAsync(3, "xfs", cluster => ProxmoxAsync(cluster, "snapshots", "reflinks", "options"));
 
@@ -125,6 +129,35 @@ public sealed class HypervisorTests : IDisposable
             "import runpy, sys; print(runpy.run_path(sys.argv[1])['group_of'](sys.argv[2]))",
             Path.Combine(Checkout.Root, "deploy", "libvirt", "qublk"), label,
         ])).Trim());
+
+    [Theory]
+    [InlineData("ublk", "cache='unsafe'", "arrives", "would lose writes")]
+    [InlineData("ublk", "cache='unsafe'", "starts", "volume attach")]
+    [InlineData("ublk", "cache='writeback'", "arrives", "volume share")]
+    [InlineData("ublk", "", "starts", "volume attach")]
+    [InlineData("nbd", "cache='unsafe'", "arrives", "volume share")]
+    public async Task TheLibvirtHookRefusesOnlyACacheThatAMigrationLeavesBehind(
+        string frontend, string cache, string occasion, string outcome)
+    {
+        const string Script = """
+            import pathlib, runpy, sys
+            from xml.dom import minidom
+            folder, work, frontend, cache, occasion = sys.argv[1:]
+            hook = runpy.run_path(f'{folder}/qublk')
+            text = pathlib.Path(f'{folder}/guest-{frontend}.xml').read_text().replace("cache='none'", cache)
+            [disk] = hook['disks_of'](minidom.parseString(text))
+            hook['prepare'].__globals__.update(
+                SOCKETS=pathlib.Path(work), qublk=lambda *words: print(*words) or {'attachment': {'id': 1}})
+            try:
+                hook['prepare'](disk, 'beta', occasion == 'arrives')
+            except hook['Failure'] as refusal:
+                print(refusal)
+            """;
+        string folder = Path.Combine(Checkout.Root, "deploy", "libvirt");
+        string said = await RunAsync(
+            ["/usr/bin/python3", "-Bc", Script, folder, _work, frontend, cache, occasion]);
+        Assert.Contains(outcome, said, StringComparison.Ordinal);
+    }
 
     [Theory]
     [InlineData("fast.vm-100-disk-0", "ublkb1p2", true)]

@@ -103,12 +103,8 @@ def start_behind(claim, host):
 
 
 def fail_to_start(host, domain):
-    mistakes = [(VOLUME, 'missing', 'no volume')]
-    if frontend == 'ublk':
-        mistakes.append(("cache='none'", "cache='writeback'", 'page cache'))
-    for right, wrong, reason in mistakes:
-        (work / 'wrong.xml').write_text(domain.read_text().replace(right, wrong))
-        host.refuses(reason, 'create', work / 'wrong.xml')
+    (work / 'wrong.xml').write_text(domain.read_text().replace(VOLUME, 'missing'))
+    host.refuses('no volume', 'create', work / 'wrong.xml')
     assert host.node.volume().get('attachment') is None
 
 
@@ -125,6 +121,17 @@ def write_idle_domain(name, disk=''):
     text = re.sub('<devices>.*</devices>', devices, text.replace(f'<uuid>{UUID}</uuid>', ''), flags=re.DOTALL)
     (work / f'{name}.xml').write_text(text)
     return work / f'{name}.xml'
+
+
+def migrate_with_caches(source, target):
+    disk = write_disk('disk.xml', "dev='vda' bus='virtio'").read_text()
+    source.virsh('create', '--paused', write_idle_domain('cached', disk.replace("'none'", "'unsafe'")))
+    source.refuses('would lose writes', 'migrate', '--live', 'cached', target.uri)
+    assert 'sharing' not in source.node.volume()
+    source.virsh('destroy', 'cached')
+    source.virsh('create', '--paused', write_idle_domain('cached', disk.replace("'none'", "'writeback'")))
+    source.virsh('migrate', '--live', 'cached', target.uri)
+    target.virsh('destroy', 'cached')
 
 
 def hot_plug(host):
@@ -189,6 +196,8 @@ def main():
     alpha.destroy()
     start_behind(claim, beta)
     beta.destroy()
+    if frontend == 'ublk':
+        migrate_with_caches(alpha, beta)
     hot_plug(alpha)
     if frontend == 'vhost-user':
         disk = write_disk('disk.xml', "dev='vda' bus='virtio'", '<readonly/>')

@@ -1,6 +1,6 @@
 # Calls the storage plugin as Proxmox VE does, against the running daemons alpha, beta and gamma.
 # Usage: perl -T proxmox.t ublk|nbd RUN_OF_ALPHA RUN_OF_BETA RUN_OF_GAMMA PID_OF_BETA PART..., with qublk on
-# the PATH. The parts are snapshots, streams, jobs, options, and these:
+# the PATH. The parts are snapshots, streams, jobs, leftovers, options, and these:
 #   reflinks    needs nodes on XFS
 #   space       needs nodes with equal disks of their own, without reflinks, and a snapshot-room of 16M
 #   containers  needs ublk, and mounts filesystems
@@ -26,6 +26,8 @@ require ProxmoxStandIn;
 require ProxmoxTasks;
 require QublkPlugin;
 no warnings 'once';
+
+$PVE::Storage::Custom::QublkPlugin::MARKS = File::Temp::tempdir(CLEANUP => 1) . '/qublk';
 
 my $plugin = 'PVE::Storage::Custom::QublkPlugin';
 my $storage = ProxmoxTasks->new('qublk-frontend' => $frontend);
@@ -301,6 +303,42 @@ subtest 'a disk is attached for a job' => sub {
     ask_gamma("volume delete fast.$own --yes");
 } if $runs{jobs};
 
+subtest 'a disk that cannot be deleted is not left to the next guest' => sub {
+    local %ProxmoxStandIn::guests;
+    local $SIG{__WARN__} = sub { note($_[0]) };
+    my $own = 'vm-900-cloudinit';
+    my %obstacles = (
+        'is protected' => sub { ask_gamma("volume protect fast.$own") },
+        'has the snapshot mine' => sub { ask_gamma("snapshot create fast.$own --name mine") },
+        'admin.sock' => sub { $ENV{QUBLK_RUN_DIR} = "$run{alpha}/none" },
+    );
+    on('alpha');
+    for my $reason (sort keys %obstacles) {
+        $ProxmoxStandIn::guests{900} = { node => 'alpha', unused0 => "fast:$own" };
+        fill($storage->qm_cloudinit(900), 5, 0);
+        $obstacles{$reason}->();
+        refused(sub { $storage->free($own) }, qr/\Q$reason/);
+        on('alpha')->status('fast', $storage);
+        is_deeply(listed('fast', 900), ["fast:$own"], 'a guest that goes on keeps it');
+
+        $ProxmoxStandIn::guests{900} = { node => 'alpha' };
+        is_deeply(listed('fast', 900), [], 'the next one does not see it');
+        refused(sub { path_on('alpha', $own) }, qr/belongs to no guest/);
+        holds($storage->qm_cloudinit(900), [0, 0, 0, 0], 'and gets a new disk of that name');
+        my ($kept) = map { /\A(fast\.kept-900-\w+)\z/ } volumes()->@* or return fail('the old one is kept');
+        ask_gamma("volume attach $kept --nbd");
+        holds("nbd+unix:///$kept?socket=$run{gamma}/volumes/$kept.nbd", [5, 0, 0, 0], 'the old data stays');
+        ask_gamma("volume $_") for "detach $kept", "unprotect $kept", "delete $kept --yes";
+    }
+
+    ask_gamma("volume protect fast.$own");
+    refused(sub { $storage->free($own) }, qr/is protected.*fast\.kept-900-ID/s);
+    $plugin->status('fast', $storage);
+    my ($kept) = map { /\A(fast\.kept-900-\w+)\z/ } volumes()->@*;
+    ok($kept, 'it is set aside even if no disk is allocated');
+    ask_gamma("volume $_") for "unprotect $kept", "delete $kept --yes";
+} if $runs{leftovers};
+
 subtest 'options' => sub {
     on('alpha');
     my $rich = storage_with(
@@ -421,7 +459,7 @@ subtest 'a frozen daemon' => sub {
     local $ProxmoxStandIn::keeps_time = 1;
     kill('STOP', $victim);
     refused(sub { on('beta')->volume_size_info($storage, 'fast', $disk, 1) }, qr/not ended within 1 s/);
-    refused(sub { $plugin->activate_storage('fast', $storage) }, qr/not ended within 10 s/);
+    refused(sub { $plugin->status('fast', $storage) }, qr/not ended within 10 s/);
     kill('CONT', $victim);
 } if $runs{frozen};
 
@@ -441,7 +479,7 @@ subtest 'the storage' => sub {
     my ($single) = $plugin->status('fast', { 'qublk-replicas' => 1 });
     is(int($single / 3), $total, 'one replica gives three times the space');
     local $ENV{QUBLK_RUN_DIR} = "$run{alpha}/none";
-    refused(sub { $plugin->activate_storage('fast', $storage) }, qr/\Aqublk: .*admin\.sock/);
+    refused(sub { $plugin->status('fast', $storage) }, qr/\Aqublk: .*admin\.sock/);
 };
 
 subtest 'disks' => sub {
@@ -539,6 +577,11 @@ subtest 'other hosts cannot take its disk' => sub {
 
 subtest 'a migration fails' => sub {
     guest_on('alpha', 'migrate');
+    $ProxmoxStandIn::guests{100}->{scsi0} = "fast:$disk,cache=unsafe,size=24M";
+    refused(sub { on('beta')->activate_volume('fast', storage_with(frontend => 'ublk'), $disk) },
+        qr/would lose writes/);
+    held_by('alpha', 'it is not shared with a cache that ignores flushes');
+    $ProxmoxStandIn::guests{100}->{scsi0} = "fast:$disk,cache=writeback,size=24M";
     activate('beta');
     held_by('alpha beta', 'shared');
     start_qemu('beta')->();
