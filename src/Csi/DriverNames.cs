@@ -20,8 +20,14 @@ internal static class DriverNames
     /// <summary>Annotates a new Node whose daemon may take the place of the member of its name.</summary>
     public const string MayReplace = $"{Driver}/may-replace";
 
+    /// <summary>Annotates the drain guards' template with the chart's value drainGuard.</summary>
+    public const string GuardEnabled = $"{Driver}/enabled";
+
     /// <summary>Marks a volume that the driver has made, with a digest of the request.</summary>
     public const string RequestLabel = $"{Driver}/request";
+
+    /// <summary>The ID of the storage cluster, so that a backup tells where it was made.</summary>
+    public const string ClusterLabel = $"{Driver}/cluster";
 
     /// <summary>Only a volume with this label is ever formatted.</summary>
     public const string UnformattedLabel = $"{Driver}/unformatted";

@@ -24,7 +24,7 @@ internal sealed record ControllerPlugin(string? Endpoint, string? Release, bool 
         ILogger log = logs.CreateLogger("qublk");
         var volumes = new VolumeProvisioner(daemon, options, time);
         var snapshots = new SnapshotProvisioner(daemon);
-        using KubeClient? api = Release is null ? null : new KubeClient();
+        using KubeClient? api = Release is null ? null : KubeClient.OfPod();
         await using WebApplication? server = Endpoint is null ? null
             : await CsiServer.StartAsync(
                 [Endpoint], daemon, logs, new ControllerService(daemon, volumes, snapshots));

@@ -11,7 +11,7 @@ internal static class UninstallGuard
     /// <exception cref="CommandException">Pods use volumes of the driver.</exception>
     public static async Task RequireUnusedAsync(CancellationToken ended)
     {
-        using var api = new KubeClient();
+        using var api = KubeClient.OfPod();
         (List<PersistentVolume> volumes, _) = await api.ListAsync(KubeKind.Volumes, null, ended);
         (List<Pod> pods, _) = await api.ListAsync(KubeKind.Pods, null, ended);
         HashSet<string> claims =

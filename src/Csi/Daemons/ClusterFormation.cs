@@ -7,12 +7,14 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Csi.Kubernetes;
+using Ublk.Csi.Membership;
 
 namespace Ublk.Csi.Daemons;
 
 /// <summary>
 /// Makes the daemons of a chart one cluster, through a Secret. The first to write its name there creates the
-/// cluster. Each member keeps a valid join token there, for the nodes that come later.
+/// cluster, once the others have written that they belong to none. Each member keeps a valid join token
+/// there, for the nodes that come later, and so fills a Secret again that was emptied.
 /// </summary>
 /// <param name="Host">This node's name in Kubernetes.</param>
 /// <param name="DomainLabel">The label of a Node that names its failure domain.</param>
@@ -22,6 +24,9 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
 
     // A revision of the metadata, and the names of its nodes.
     private const string Members = "members";
+
+    // The nodes that have found no cluster in their data directories, while the Secret had no token.
+    private const string Newcomers = "newcomers";
     private const long TokenSeconds = 86_400;
 
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
@@ -29,6 +34,9 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
 
     // Until then it is usual that the daemon does not answer yet, or that the founder has offered no token.
     private static readonly TimeSpan s_start = TimeSpan.FromSeconds(10);
+
+    /// <summary>The drain guards' template, which is named after the release as the Secret is.</summary>
+    public string GuardName => $"{SecretName[..(SecretName.LastIndexOf('-') + 1)]}drain-guard";
 
     /// <summary>
     /// Whether a node has been removed. Nobody answers such a node, so only the Secret can tell it.
@@ -41,10 +49,9 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
 
     /// <summary>Returns when this node has been removed, although its Node is in service.</summary>
     public async Task RunAsync(
-        AdminClient daemon, KubeClient api, NodeGroup group, ILogger log, TimeProvider time,
+        AdminClient daemon, KubeClient api, PodStorage storage, ILogger log, TimeProvider time,
         CancellationToken ending)
     {
-        Task? disks = null;
         var failures = new FailureLog(log, "the forming of the cluster waits");
         for (long began = time.GetTimestamp(); ;)
         {
@@ -57,13 +64,15 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
                     throw new KubeException(null, $"there is no Secret {key}; 'helm upgrade' creates it");
                 if (cluster.Cluster is null)
                 {
-                    await EnterAsync(daemon, api, secret, mayFound: !group.StoresNothing(), ending);
+                    await EnterAsync(daemon, api, secret, storage, ending);
                     pause = TimeSpan.Zero;
                 }
                 else if (!IsRemoved(cluster, secret))
                 {
-                    disks ??= group.SetUpDisksAsync(daemon, log, time, ending);
-                    await OfferTokenAsync(daemon, api, secret, cluster, time.GetUtcNow(), ending);
+                    // Each is tried, also if the other one fails.
+                    await Task.WhenAll(
+                        SetUpAsync(api, storage, ending),
+                        OfferTokenAsync(daemon, api, secret, cluster, time.GetUtcNow(), ending));
                     pause = cluster.Leader is null ? s_start : s_rest;
                 }
                 else if (await api.GetAsync(KubeKind.Nodes, Host, ending) is { IsCordoned: false })
@@ -85,11 +94,6 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
                 }
             }
 
-            if (disks is { IsFaulted: true })
-            {
-                await disks;
-            }
-
             await Task.Delay(pause, time, ending);
         }
     }
@@ -98,33 +102,77 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
         KubeClient api, Secret secret, JsonObject texts, CancellationToken ended) =>
         api.PatchAsync(KubeKind.Secrets, secret, new() { ["stringData"] = texts }, ended);
 
-    private async Task EnterAsync(
-        AdminClient daemon, KubeClient api, Secret secret, bool mayFound, CancellationToken ended)
-    {
-        if (secret.Text(Token) is null)
-        {
-            if (!mayFound)
-            {
-                throw new CommandException(
-                    ExitCode.Busy, "this node stores nothing, so another one must create the cluster");
-            }
+    private static string[] NewcomersIn(Secret secret) =>
+        (secret.Text(Newcomers) ?? "").Split(' ', StringSplitOptions.RemoveEmptyEntries);
 
-            secret = (secret.Text(Founder) ?? secret.Text(Cluster)) is null
-                ? await WriteAsync(api, secret, new() { [Founder] = Host }, ended) : secret;
-            if (secret.Text(Founder) != Host || secret.Text(Cluster) is not null)
-            {
-                throw new CommandException(
-                    ExitCode.Busy,
-                    $"node {secret.Text(Founder)} has not put a join token into the Secret {SecretName} yet");
-            }
+    // The driver registers only on a member. A daemon that runs may be a member too, in a new Kubernetes.
+    private static bool MayBeMember(KubeNode host) => host.StorageName is not null ||
+        (host.Label(NodeSelection.Label) is not null && host.Status?.IsReady == true);
+
+    private async Task<KubeNode> HostAsync(KubeClient api, CancellationToken ended) =>
+        await api.GetAsync(KubeKind.Nodes, Host, ended) ??
+            throw new KubeException(null, $"there is no Node {Host}");
+
+    private async Task SetUpAsync(KubeClient api, PodStorage storage, CancellationToken ended)
+    {
+        await storage.CheckAsync(await HostAsync(api, ended), ended);
+        storage.SetUp();
+    }
+
+    // An empty Secret does not prove that there is no cluster: a tool may have replaced it.
+    private async Task RequireRightToFoundAsync(
+        KubeClient api, Secret secret, bool storesNothing, CancellationToken ended)
+    {
+        JsonObject texts = [];
+        if (secret.Text(Cluster) is null && !NewcomersIn(secret).Contains(Host))
+        {
+            texts[Newcomers] = string.Join(' ', NewcomersIn(secret).Append(Host));
         }
 
-        KubeNode? host = await api.GetAsync(KubeKind.Nodes, Host, ended);
-        string? domain = host?.Label(DomainLabel);
+        if (!storesNothing && secret.Text(Cluster) is null &&
+            (secret.Text(Founder) is not { } founder ||
+                await api.GetAsync(KubeKind.Nodes, founder, ended) is null))
+        {
+            texts[Founder] = Host;
+        }
+
+        secret = texts.Count > 0 ? await WriteAsync(api, secret, texts, ended) : secret;
+        if (secret.Text(Founder) != Host || secret.Text(Cluster) is not null)
+        {
+            throw new CommandException(ExitCode.Busy, storesNothing
+                ? "this node stores nothing, so another one must create the cluster"
+                : $"node {secret.Text(Founder)} has not put a join token into the Secret {SecretName} yet");
+        }
+
+        (List<KubeNode> hosts, _) = await api.ListAsync(KubeKind.Nodes, null, ended);
+        string[] unheard =
+        [
+            .. hosts.Where(MayBeMember).Select(one => one.Name)
+                .Except(NewcomersIn(secret), StringComparer.Ordinal),
+        ];
+        if (unheard.Length > 0)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"no cluster is created, because there may be one already on {Phrase.And(unheard)}",
+                "bring up the daemons' pods there, or delete the Nodes that are gone for good");
+        }
+    }
+
+    private async Task EnterAsync(
+        AdminClient daemon, KubeClient api, Secret secret, PodStorage storage, CancellationToken ended)
+    {
+        KubeNode host = await HostAsync(api, ended);
+        await storage.CheckAsync(host, ended);
+        if (secret.Text(Token) is null)
+        {
+            await RequireRightToFoundAsync(api, secret, storage.StoresNothing, ended);
+        }
+
+        string? domain = host.Label(DomainLabel);
         string name = DriverNames.Allowed(Host);
 
         // The annotation outlives a member that is removed meanwhile.
-        bool replaces = host is { StorageName: null } && host.Annotation(DriverNames.MayReplace) == "true" &&
+        bool replaces = host.StorageName is null && host.Annotation(DriverNames.MayReplace) == "true" &&
             secret.Text(Members)?.Split(' ').Contains(name) != false;
         _ = await daemon.CallAsync(NodeApi.BeginNode, new NodeRequest
         {
@@ -162,7 +210,7 @@ internal sealed record ClusterFormation(string SecretName, string Host, string A
         {
             _ = await WriteAsync(api, secret, new()
             {
-                [Cluster] = cluster.Cluster, [Token] = made.Token, [Nodes] = nodes,
+                [Cluster] = cluster.Cluster, [Token] = made.Token, [Nodes] = nodes, [Newcomers] = "",
                 [Members] = $"{cluster.Revision} {string.Join(' ', cluster.Nodes.Select(one => one.Name))}",
             }, ended);
             spare = old;

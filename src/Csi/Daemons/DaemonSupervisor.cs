@@ -22,7 +22,7 @@ internal static class DaemonSupervisor
         ClusterFormation formation, string groups, IPodDisk? file, AdminClient daemon, ILoggerFactory logs,
         TimeProvider time, DaemonHold hold, CancellationToken ending)
     {
-        using var api = new KubeClient();
+        using var api = KubeClient.OfPod();
         ILogger log = logs.CreateLogger("qublk");
         await KernelModules.LoadAsync(new SystemPrograms(time), log);
         NodeGroup group = await NodeGroup.FindAsync(groups, formation.Host, api, log, time, ending);
@@ -34,15 +34,8 @@ internal static class DaemonSupervisor
         PodFiles.SetAsideIfRemoved(PodFiles.Data, pool, time.GetUtcNow());
         using var stopping = new CancellationTokenSource();
         Task serving = ServeAsync(hold, log, time, stopping.Token);
-        Task adding = Task.CompletedTask;
-        if (file is not null && group.UseDataDir != false)
-        {
-            // Otherwise the group would bring back the disk that the file replaces.
-            group = group with { UseDataDir = null };
-            adding = file.AddAsync(daemon, stopping.Token);
-        }
-
-        Task forming = formation.RunAsync(daemon, api, group, log, time, ending);
+        await using var storage = new PodStorage(group, file, formation.GuardName, daemon, api, log, time);
+        Task forming = formation.RunAsync(daemon, api, storage, log, time, ending);
         Task first = await Task.WhenAny(serving, forming);
         if (ending.IsCancellationRequested)
         {
@@ -50,7 +43,6 @@ internal static class DaemonSupervisor
         }
 
         await stopping.CancelAsync();
-        await adding.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await serving;
         await first;
         if (forming.IsCompletedSuccessfully)

@@ -80,6 +80,32 @@ internal sealed record NodeGroup(
             failure => ExitCodes.Of(failure) is not null, ending);
     }
 
+    /// <summary>Ends when the node has no disk. A replica stays until another node can take it.</summary>
+    public static Task GiveUpDisksAsync(
+        AdminClient daemon, ILogger log, TimeProvider time, CancellationToken ending)
+    {
+        var failures = new FailureLog(log, "the node still has disks");
+        return new Retry(s_backoff, time) { OnFailure = failures.Tell }.CallAsync(
+            async () =>
+            {
+                NodeView node = await OwnNode.WaitAsync(daemon, needsLeader: true, failures, time, ending);
+                await Task.WhenAll(node.AllDisks().Select(disk => GiveUpAsync(daemon, disk, ending)));
+            },
+            failure => ExitCodes.Of(failure) is not null, ending);
+    }
+
+    private static async Task GiveUpAsync(AdminClient daemon, DiskView disk, CancellationToken ended)
+    {
+        if (disk.Replicas > 0)
+        {
+            _ = await daemon.CallAsync(DiskApi.DrainDisk.For(disk.Node, disk.Name), new(), ended);
+            throw new CommandException(
+                ExitCode.Busy, $"its disk {disk.Name} still has replicas", "see 'qublk job list'");
+        }
+
+        await daemon.CallAsync(DiskApi.RemoveDisk.For(disk.Node, disk.Name), ended);
+    }
+
     private static NodeGroup[] Parse(string json)
     {
         try
@@ -125,14 +151,7 @@ internal sealed record NodeGroup(
         }
         else if (UseDataDir == false && data is not null)
         {
-            if (data.Replicas > 0)
-            {
-                _ = await daemon.CallAsync(DiskApi.DrainDisk.For(node.Name, data.Name), new(), ended);
-                throw new CommandException(
-                    ExitCode.Busy, "its data directory still has replicas", "see 'qublk job list'");
-            }
-
-            await daemon.CallAsync(DiskApi.RemoveDisk.For(node.Name, data.Name), ended);
+            await GiveUpAsync(daemon, data, ended);
         }
     }
 }

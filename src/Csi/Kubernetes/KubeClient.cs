@@ -28,25 +28,18 @@ internal sealed class KubeClient : IDisposable
     private static readonly TimeSpan s_limit = TimeSpan.FromSeconds(10);
 
     private readonly HttpClient _http;
+    private readonly string _account;
 
-    /// <exception cref="CommandException">This is no pod.</exception>
-    public KubeClient()
+    /// <param name="account">The directory with the token, the authority and the namespace.</param>
+    public KubeClient(string host, int port, string account)
     {
-        string? host = Environment.GetEnvironmentVariable("KUBERNETES_SERVICE_HOST");
-        if (host is null || !File.Exists($"{Account}/token") ||
-            !int.TryParse(Environment.GetEnvironmentVariable("KUBERNETES_SERVICE_PORT"), null, out int port))
-        {
-            throw new CommandException(ExitCode.NotFound,
-                "this command runs in a pod with a service account",
-                "install the Helm chart, which starts it");
-        }
-
+        _account = account;
         var trust = new X509ChainPolicy
         {
             TrustMode = X509ChainTrustMode.CustomRootTrust, RevocationMode = X509RevocationMode.NoCheck,
         };
-        trust.CustomTrustStore.ImportFromPemFile($"{Account}/ca.crt");
-        Namespace = File.ReadAllText($"{Account}/namespace").Trim();
+        trust.CustomTrustStore.ImportFromPemFile($"{account}/ca.crt");
+        Namespace = File.ReadAllText($"{account}/namespace").Trim();
 
         // The pings end a watch on a server that has died.
         _http = new HttpClient(new SocketsHttpHandler
@@ -61,6 +54,21 @@ internal sealed class KubeClient : IDisposable
 
     /// <summary>That of this pod.</summary>
     public string Namespace { get; }
+
+    /// <exception cref="CommandException">This is no pod.</exception>
+    public static KubeClient OfPod()
+    {
+        string? host = Environment.GetEnvironmentVariable("KUBERNETES_SERVICE_HOST");
+        if (host is null || !File.Exists($"{Account}/token") ||
+            !int.TryParse(Environment.GetEnvironmentVariable("KUBERNETES_SERVICE_PORT"), null, out int port))
+        {
+            throw new CommandException(ExitCode.NotFound,
+                "this command runs in a pod with a service account",
+                "install the Helm chart, which starts it");
+        }
+
+        return new KubeClient(host, port, Account);
+    }
 
     public void Dispose() => _http.Dispose();
 
@@ -237,7 +245,7 @@ internal sealed class KubeClient : IDisposable
         HttpMethod method, string path, HttpContent? body, CancellationToken ended)
     {
         // The kubelet replaces the token from time to time.
-        string token = await File.ReadAllTextAsync($"{Account}/token", ended);
+        string token = await File.ReadAllTextAsync($"{_account}/token", ended);
         using var request = new HttpRequestMessage(method, path)
         {
             Content = body, Version = HttpVersion.Version20,

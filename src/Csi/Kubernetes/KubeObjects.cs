@@ -121,7 +121,8 @@ internal sealed record NodeSpec(Taint[]? Taints, bool? Unschedulable = null);
 internal sealed record NodeClaim(ObjectMeta Metadata, NodeClaimSpec? Spec) : KubeObject(Metadata);
 
 /// <param name="ExpireAfter">A duration such as 720h, or Never.</param>
-internal sealed record NodeClaimSpec(string? ExpireAfter = null);
+/// <param name="TerminationGracePeriod">How long a drain may take before budgets count no more.</param>
+internal sealed record NodeClaimSpec(string? ExpireAfter = null, string? TerminationGracePeriod = null);
 
 internal sealed record Taint(string Key, string Effect, string? Value = null, string? TimeAdded = null);
 

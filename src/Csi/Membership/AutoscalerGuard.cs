@@ -45,13 +45,6 @@ internal sealed class AutoscalerGuard(ControllerContext context)
         }
     }
 
-    /// <summary>Null if it never expires. Karpenter's expiry heeds neither annotations nor budgets.</summary>
-    public static string? WarningOf(NodeClaim? claim) =>
-        claim?.Spec?.ExpireAfter is { } life and not "Never"
-            ? $"Karpenter deletes this node {life} after its creation, even if volumes need it; set " +
-                "'expireAfter: Never' in its NodePool, and then replace the node"
-            : null;
-
     /// <param name="needed">The names of the Nodes that must stay.</param>
     public async Task GuardAsync(IEnumerable<KubeNode> hosts, HashSet<string> needed, CancellationToken ended)
     {
@@ -87,14 +80,13 @@ internal sealed class AutoscalerGuard(ControllerContext context)
         }
     }
 
+    // Its daemon's pod gives up its disks, but data may have nowhere to go, or the host may run the daemon.
     private async Task WarnOfExpiryAsync(KubeNode host, CancellationToken ended)
     {
-        Reference? owner = host.Metadata.OwnerReferences?.FirstOrDefault(
-            one => one.Kind == KubeKind.NodeClaims.Kind);
-        if (owner?.Name is { } name &&
-            WarningOf(await context.Api.GetAsync(KubeKind.NodeClaims, name, ended)) is { } warning)
+        if (await NodeLifetime.RiskOfAsync(context.Api, host, isGuarded: true, ended) is { } risk)
         {
-            await context.Events.TellAsync(KubeKind.Nodes, host, "StorageNodeExpires", warning, ended);
+            await context.Events.TellAsync(KubeKind.Nodes, host, "StorageNodeExpires",
+                $"this node has a disk or a vote, but {risk}", ended);
         }
     }
 }

@@ -15,7 +15,6 @@ internal sealed class MemberController(ControllerContext context, string release
     // template: those whose daemon the chart runs, and those that a controller has cordoned.
     private const string Hosted = $"{DriverNames.Driver}/hosted", Cordoned = $"{DriverNames.Driver}/cordoned";
 
-    private const string Enabled = $"{DriverNames.Driver}/enabled";
     private const string Leaving = $"{DriverNames.Driver}/leaving";
 
     private static readonly TimeSpan s_period = TimeSpan.FromSeconds(2);
@@ -66,7 +65,7 @@ internal sealed class MemberController(ControllerContext context, string release
             return;
         }
 
-        bool isEnabled = template.Annotation(Enabled) != "false";
+        bool isEnabled = template.Annotation(DriverNames.GuardEnabled) != "false";
         Member[] members = MembersOf(cluster, state, template, guards, daemons);
         bool needsSnapshots = cluster.Leader is not null &&
             members.Any(one => one.IsGoing || DrainPlan.MayBeSpare(one, cluster)) &&

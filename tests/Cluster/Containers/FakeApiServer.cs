@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
 using System.Net;
 using System.Security.Cryptography.X509Certificates;
+using System.Text;
 using System.Text.Json.Nodes;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
@@ -37,6 +39,8 @@ internal sealed class FakeApiServer : IAsyncDisposable
     /// <summary>Sees each request first, and returns whether it has answered.</summary>
     public Func<HttpContext, bool> Intercepts { get; init; } = _ => false;
 
+    private int Port => new Uri(_server.Urls.Single()).Port;
+
     /// <param name="json">With single quotes.</param>
     public void Add(KubeKind kind, string json)
     {
@@ -61,27 +65,52 @@ internal sealed class FakeApiServer : IAsyncDisposable
     public Task UntilGoneAsync(KubeKind kind, string key) =>
         Wait.UntilAsync(() => !_objects.ContainsKey(kind.PathOf(key)), $"{kind.Kind} {key} stays");
 
-    /// <summary>Starts to answer, and starts a real controller in a pod of a node.</summary>
-    public async Task StartControllerAsync(TestHost host, TestNode node)
+    /// <summary>Starts to answer, and returns a client for this process.</summary>
+    public async Task<KubeClient> StartAsync()
     {
         await _server.StartAsync();
         File.Copy(_certificates.PathOf("ca-cert.pem"), _certificates.PathOf("ca.crt"));
         await File.WriteAllTextAsync(_certificates.PathOf("token"), "test");
         await File.WriteAllTextAsync(_certificates.PathOf("namespace"), "qublk");
+        return new KubeClient($"{IPAddress.Loopback}", Port, _certificates.Folder);
+    }
+
+    /// <summary>Starts to answer, and starts a real controller in a pod of a node.</summary>
+    public async Task<Process> StartControllerAsync(TestHost host, TestNode node, params string[] options)
+    {
+        (await StartAsync()).Dispose();
         string account = $"{_certificates.Folder}:/var/run/secrets/kubernetes.io/serviceaccount";
         string[] pod =
         [
             "env", $"KUBERNETES_SERVICE_HOST={IPAddress.Loopback}",
-            $"KUBERNETES_SERVICE_PORT={new Uri(_server.Urls.Single()).Port}",
+            $"KUBERNETES_SERVICE_PORT={Port}",
             .. host.Container(node, "controller", account),
         ];
-        _ = host.Start(node, pod, "csi", "controller", "--release", "qublk");
+        return host.Start(node, pod, ["csi", "controller", "--release", "qublk", .. options]);
     }
 
     public async ValueTask DisposeAsync()
     {
         await _server.DisposeAsync();
         _certificates.Dispose();
+    }
+
+    // Null if the Secret has changed since the writer has read it.
+    private string? PatchSecret(string path, JsonNode patch)
+    {
+        (KubeKind Kind, string Json) old = _objects[path];
+        JsonNode secret = JsonNode.Parse(old.Json)!;
+        string? version = (string?)secret["metadata"]!["resourceVersion"];
+        secret["metadata"]!["resourceVersion"] = $"{version}1";
+        foreach ((string key, JsonNode? text) in patch["stringData"]!.AsObject())
+        {
+            (secret["data"] ??= new JsonObject())[key] =
+                Convert.ToBase64String(Encoding.UTF8.GetBytes((string)text!));
+        }
+
+        string json = secret.ToJsonString();
+        return version == (string?)patch["metadata"]!["resourceVersion"] &&
+            _objects.TryUpdate(path, (old.Kind, json), old) ? json : null;
     }
 
     private async Task AnswerAsync(HttpContext call)
@@ -108,6 +137,13 @@ internal sealed class FakeApiServer : IAsyncDisposable
                 where one.Value.Kind.PathIn(null) == path || Path.GetDirectoryName(one.Key) == path
                 select one.Value.Json);
             reply = $$"""{"metadata": {"resourceVersion": "1"}, "items": [{{items}}]}""";
+        }
+        else if (body.Contains("stringData", StringComparison.Ordinal))
+        {
+            string? patched = PatchSecret(path, JsonNode.Parse(body)!);
+            call.Response.StatusCode =
+                patched is null ? StatusCodes.Status409Conflict : StatusCodes.Status200OK;
+            reply = patched ?? reply;
         }
         else if (_objects.TryGetValue(path, out (KubeKind Kind, string Json) found))
         {

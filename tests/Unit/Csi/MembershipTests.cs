@@ -1,5 +1,4 @@
 using System.Text;
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -79,14 +78,23 @@ public sealed class MembershipTests
     }
 
     [Theory]
-    [InlineData("""{"expireAfter": "720h"}""", true)]
-    [InlineData("""{"expireAfter": "Never"}""", false)]
-    [InlineData("{}", false)]
-    public void ANodeThatKarpenterWillExpireGetsAWarning(string spec, bool warns)
+    [InlineData("720h", "24h", true, "a=b", "no terminationGracePeriod")]
+    [InlineData("720h", "24h", true, "qublk.csi/store-anyway=true", null)]
+    [InlineData("720h", null, true, "a=b", null)]
+    [InlineData("720h", null, false, "a=b", "drainGuard=true")]
+    [InlineData("Never", "24h", false, "karpenter.sh/capacity-type=on-demand", null)]
+    [InlineData("Never", null, true, "karpenter.sh/capacity-type=spot", "spot instance")]
+    [InlineData(null, null, true, "cloud.google.com/gke-spot=true", "qublk.csi/store-anyway=true")]
+    [InlineData(null, null, false, "a=b", null)]
+    public void ANodeIsARiskIfNothingHoldsItsDeletionBack(
+        string? life, string? grace, bool isGuarded, string label, string? advice)
     {
-        NodeClaim? claim = JsonSerializer.Deserialize(
-            $$"""{"metadata": {"name": "a"}, "spec": {{spec}} }""", KubeKind.NodeClaims.Type);
-        Assert.Equal(warns, AutoscalerGuard.WarningOf(claim) is not null);
+        Dictionary<string, string> labels =
+            new(StringComparer.Ordinal) { [label.Split('=')[0]] = label.Split('=')[1] };
+        string? risk =
+            NodeLifetime.RiskOf(new(new("a", Labels: labels), null, null), new(life, grace), isGuarded);
+        Assert.Equal(advice is null, risk is null);
+        Assert.Contains(advice ?? "", risk ?? "", StringComparison.Ordinal);
     }
 
     [Fact]

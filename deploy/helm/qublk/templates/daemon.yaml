@@ -1,14 +1,17 @@
 {{- define "qublk.daemonRights" }}
 cluster:
-  - {apiGroups: [""], resources: [nodes], verbs: [get]}
+  - {apiGroups: [""], resources: [nodes], verbs: [get, list]}
+  - {apiGroups: [""], resources: [events], verbs: [create]}
+  - {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [get]}
 own:
+  - {apiGroups: [""], resources: [podtemplates], resourceNames: [{{ .Release.Name }}-drain-guard], verbs: [get]}
   - {apiGroups: [""], resources: [pods], verbs: [get]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [{{ .Release.Name }}-cluster], verbs: [get, patch]}
 {{- end }}
 {{- if .Values.daemon.enabled }}
 {{ include "qublk.account" (merge (dict "root" . "name" "daemon") (include "qublk.daemonRights" . | fromYaml)) }}
 ---
-# The daemons fill it. It is kept, so that a new node of a later installation does not begin a second cluster.
+# The daemons fill it. It is kept, so that no new cluster begins even if all members' Nodes are gone.
 apiVersion: v1
 kind: Secret
 metadata:
