@@ -75,6 +75,8 @@ backup:
   secret: ""
   # By name, such as {nightly: {at: "02:00", keepDaily: 7}}.
   schedules: {}
+  # Whether a claim may restore what another cluster has backed up from a namespace of the same name.
+  restoreFromAnyCluster: false
 
 storageClass:
   enabled: true

@@ -70,10 +70,14 @@ internal static class CsiCommands
         {
             Description = "The chart's schedules of backups", HelpName = "JSON",
         };
+        var anyCluster = new Option<bool>("--restore-from-any-cluster")
+        {
+            Description = "Let claims restore the backups of other clusters' namespaces of the same name",
+        };
         var command = new Verb("controller", "Create volumes for claims, and replace pods of failed nodes",
             examples: ["csi controller --release storage"])
         {
-            s_endpoint, release, sidecars, secret, schedules,
+            s_endpoint, release, sidecars, secret, schedules, anyCluster,
         };
         return command.Serves(release, (parse, daemon, logs, ending) =>
             new ControllerPlugin(
@@ -82,7 +86,10 @@ internal static class CsiCommands
                 Backups = new ChartBackups(
                     FullPathOf(parse, secret) is { } path
                         ? new SecretRepository(path, TimeProvider.System) : null,
-                    parse.GetValue(schedules) ?? "[]"),
+                    parse.GetValue(schedules) ?? "[]")
+                {
+                    RestoresFromAnyCluster = parse.GetValue(anyCluster),
+                },
             }.RunAsync(daemon, new ClassOptions().Read, logs, TimeProvider.System, ending));
     }
 

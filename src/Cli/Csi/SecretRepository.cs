@@ -49,19 +49,19 @@ internal sealed class SecretRepository(string folder, TimeProvider time) : IClai
         }
     }
 
-    public async Task<IClaimBackup> OpenAsync(string space, string wanted, CancellationToken ended)
+    public async Task<IClaimBackup> OpenAsync(BackupScope scope, string wanted, CancellationToken ended)
     {
         using BackupRepository repository = await BackupRepository.OpenAsync(OpenStore(), ended);
         string? key = KeyFor(repository, RestoreKeyFile);
-        string name = await ClaimSearch.FindAsync(repository, space, wanted, time, ended);
+        string name = await ClaimSearch.FindAsync(repository, scope, wanted, time, ended);
         BackupImage image =
             await BackupImage.OpenAsync(repository.Address, name, PathOf(Credentials), key, time, ended);
 
         // Only now have the manifest's checksum and signature been checked.
-        if (image.Manifest.Labels.GetValueOrDefault(ClaimLabels.Namespace) != space)
+        if (!scope.Has(image.Manifest.Labels, image.Mark.Volume.ToString()))
         {
             await image.DisposeAsync();
-            throw new CommandException(ExitCode.NotFound, $"backup {name} is not from the namespace {space}");
+            throw scope.Lacks(wanted);
         }
 
         return new OpenBackup(image);

@@ -5,7 +5,8 @@ using Ublk.Csi.Kubernetes;
 namespace Ublk.Csi.Controllers;
 
 /// <summary>
-/// Names its claim on each volume that an older release or an operator has made, or that has a new claim.
+/// Names the cluster on the volume of each claim. Names the claim too, if an older release or an operator has
+/// made the volume, or it has a new claim.
 /// </summary>
 internal sealed class ClaimLabeler(ControllerContext context)
 {
@@ -50,11 +51,16 @@ internal sealed class ClaimLabeler(ControllerContext context)
 
     private async Task LabelAsync(CancellationToken ended)
     {
-        IReadOnlyList<VolumeView> volumes = await context.Daemon.CallAsync(VolumeApi.Volumes, ended);
+        ClusterView cluster = await context.Daemon.CallAsync(ClusterApi.Status, ended);
         var owners = context.State.Volumes.Values.ToLookup(one => one.Handle, StringComparer.Ordinal);
-        foreach (VolumeView volume in volumes)
+        foreach (VolumeView volume in cluster.Volumes)
         {
             Dictionary<string, string> labels = ChangeOf(volume.Labels, owners[volume.Name]) ?? [];
+            if (owners.Contains(volume.Name) && volume.Label(DriverNames.ClusterLabel) != cluster.Cluster)
+            {
+                labels[DriverNames.ClusterLabel] = cluster.Cluster!;
+            }
+
             if (HasJustSettled(volume, owners[volume.Name]))
             {
                 labels[Settled] = "true";

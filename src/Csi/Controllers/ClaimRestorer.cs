@@ -8,8 +8,7 @@ using Ublk.Csi.Provisioning;
 namespace Ublk.Csi.Controllers;
 
 /// <summary>Makes the volumes of claims whose source is a backup. Any thread.</summary>
-/// <param name="repository">Null if the chart names none.</param>
-internal sealed class ClaimRestorer(ControllerContext context, IClaimRepository? repository)
+internal sealed class ClaimRestorer(ControllerContext context, ChartBackups backups)
 {
     // A restore may take hours, and the other work of the controller needs the rest of the loop's places.
     private const int MaxRunning = 3;
@@ -87,14 +86,19 @@ internal sealed class ClaimRestorer(ControllerContext context, IClaimRepository?
             throw CsiErrors.Invalid($"the driver has no source of the kind {source.Kind}; use Backup");
         }
 
-        if (repository is null)
+        if (backups.Repository is not { } repository)
         {
             throw CsiErrors.Invalid("a restore needs the chart's value backup.secret");
         }
 
-        await using IClaimBackup backup =
-            await repository.OpenAsync(claim.Metadata.Namespace!, source.Name!, ended);
         AdminClient daemon = context.Daemon;
+        ClusterView cluster = await daemon.CallAsync(ClusterApi.Status, ended);
+        string own = cluster.Cluster ??
+            throw CsiErrors.Fail(StatusCode.Unavailable, "the daemon is starting");
+        var scope = new BackupScope(
+            claim.Metadata.Namespace!, backups.RestoresFromAnyCluster ? null : own,
+            [.. cluster.Volumes.Select(one => one.Id)]);
+        await using IClaimBackup backup = await repository.OpenAsync(scope, source.Name!, ended);
 
         // Not cancelled, or the volume might appear after the finalizer has looked for it.
         VolumeRequest request = VolumeProvisioner.RequestToRestore(wanted, backup);

@@ -39,7 +39,7 @@ internal sealed record ControllerPlugin(string? Endpoint, string? Release, bool 
     {
         Task[] watches = context.Watch(ending);
         await await Task.WhenAny([context.Listed, .. watches]);
-        var claims = new ClaimController(context, volumes, new ClaimRestorer(context, Backups.Repository));
+        var claims = new ClaimController(context, volumes, new ClaimRestorer(context, Backups));
         var labels = new ClaimLabeler(context);
         var schedules = new ScheduleController(context, Release!, Backups);
         var resizes = new ResizeController(context, volumes);

@@ -13,6 +13,8 @@ internal sealed record ChartBackups(IClaimRepository? Repository, string Schedul
 {
     private const string Prefix = "chart-";
 
+    public bool RestoresFromAnyCluster { get; init; }
+
     /// <summary>Whether a schedule has come from the values, and not from an operator's command.</summary>
     public static bool Owns(NamedSchedule schedule) =>
         schedule.Backups is not null && schedule.Name!.StartsWith(Prefix, StringComparison.Ordinal) &&

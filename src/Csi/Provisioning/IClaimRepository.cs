@@ -12,9 +12,9 @@ internal interface IClaimRepository
     /// <summary>Creates the repository if its place is empty, and checks its keys.</summary>
     Task PrepareAsync(CancellationToken ended);
 
-    /// <summary>Opens a backup that was made in this namespace.</summary>
+    /// <summary>Opens a backup, unless it lies outside the scope.</summary>
     /// <param name="wanted">A claim or its volume, perhaps with "/" and the beginning of a time.</param>
-    Task<IClaimBackup> OpenAsync(string space, string wanted, CancellationToken ended);
+    Task<IClaimBackup> OpenAsync(BackupScope scope, string wanted, CancellationToken ended);
 }
 
 /// <summary>A backup, which no prune deletes until this is disposed.</summary>

@@ -9,6 +9,7 @@ using Ublk.Csi;
 using Ublk.Csi.Controllers;
 using Ublk.Csi.Provisioning;
 using Ublk.Tests.Unit.Backups;
+using Ublk.Wire.Ids;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Csi;
@@ -45,8 +46,31 @@ public sealed class ClaimBackupTests
         // Its newest backup names no claim, although earlier ones do.
         store.Settings = [];
         _ = await store.RunAsync(new ChangingVolume(SizeBytes) { Id = 2 }, "pvc-2");
-        Assert.EndsWith("is not from the namespace bank",
+        Assert.EndsWith("no backup db from the namespace bank",
             await RefusalOfAsync(FindAsync(store, "bank", "db")), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task AClaimFindsOnlyTheBackupsOfItsOwnCluster()
+    {
+        using TestRepository store = await TestRepository.MakeAsync();
+        var scope = new BackupScope("shop", "ours", []);
+        string foreign = await BackUpAsync(store, 1, "shop", "cluster theirs");
+        string unlabelled = await BackUpAsync(store, 2, "shop");
+        foreach (string name in (string[])["db", foreign, unlabelled])
+        {
+            Assert.Contains(
+                "backup.restoreFromAnyCluster", await RefusalOfAsync(FindAsync(store, scope, name)),
+                StringComparison.Ordinal);
+        }
+
+        Assert.Equal(foreign, await FindAsync(store, scope with { Cluster = null }, foreign));
+        Assert.Equal(
+            unlabelled, await FindAsync(store, scope with { Volumes = [$"{new VolumeId(2)}"] }, "db"));
+
+        // The others do not make the name ambiguous either.
+        string own = await BackUpAsync(store, 3, "shop", "cluster ours");
+        Assert.Equal(own, await FindAsync(store, scope, "db"));
     }
 
     [Fact]
@@ -138,9 +162,12 @@ public sealed class ClaimBackupTests
         return new SecretRepository(folder, TimeProvider.System);
     }
 
-    private static async Task<string> FindAsync(TestRepository store, string space, string name)
+    private static Task<string> FindAsync(TestRepository store, string space, string name) =>
+        FindAsync(store, new BackupScope(space, null, []), name);
+
+    private static async Task<string> FindAsync(TestRepository store, BackupScope scope, string name)
     {
-        await using IClaimBackup backup = await SecretOf(store, store.Root).OpenAsync(space, name, default);
+        await using IClaimBackup backup = await SecretOf(store, store.Root).OpenAsync(scope, name, default);
         return backup.Id;
     }
 
@@ -148,7 +175,8 @@ public sealed class ClaimBackupTests
     {
         using TestRepository store = await TestRepository.MakeAsync();
         string name = await BackUpAsync(store, 1, "shop", label, seed);
-        await using IClaimBackup backup = await SecretOf(store, store.Root).OpenAsync("shop", name, default);
+        await using IClaimBackup backup =
+            await SecretOf(store, store.Root).OpenAsync(new("shop", null, []), name, default);
         Dictionary<string, string> labels =
             new(StringComparer.Ordinal) { [ClaimLabels.Name] = "new", [ClaimLabels.Content] = "ext4" };
         return VolumeProvisioner.RequestToRestore(

@@ -70,6 +70,9 @@ spec:
             {{- if (.Values.backup).secret }}
             - --backup-secret=/etc/qublk/backup
             - {{ printf "--backup-schedules=%s" $schedules | quote }}
+            {{- if .Values.backup.restoreFromAnyCluster }}
+            - --restore-from-any-cluster
+            {{- end }}
             {{- end }}
           env: {{ .Values.controller.extraEnv | default list | toJson }}
           # Root only because the daemon's socket is root's. SELinux keeps a confined container from that socket.
