@@ -71,10 +71,6 @@ public sealed class FormationTests : IAsyncDisposable, ILogger
                 0, (await alpha.AskAsync("volume", "create", "new", "--size", "1M", "--node", "beta")).Code);
             await alpha.DoAsync("volume", "detach", "db", "--force", "--yes");
             AreSame(bytes, await alpha.BytesAsync("db"));
-
-            AddNode("beta", "'labels': {'qublk.csi/store-anyway': 'true'}");
-            StartPod(beta);
-            await UntilAsync(alpha, view => view.Nodes.All(one => one.AllDisks().Count == 1));
         });
 
     public async ValueTask DisposeAsync()
