@@ -39,7 +39,11 @@ sub on {
     return $plugin;
 }
 
-sub guest_on { $ProxmoxStandIn::guests{100} = { node => $_[0], lock => $_[1] }; }
+sub guest_on {
+    my %disks = (scsi0 => "fast:$disk", ide2 => 'fast:vm-100-cloudinit', unused0 => 'fast:vm-100-pair');
+    $ProxmoxStandIn::guests{100} = { node => $_[0], lock => $_[1], %disks };
+}
+
 sub activate { on($_[0])->activate_volume('fast', $storage, $disk); }
 sub deactivate { on($_[0])->deactivate_volume('fast', $storage, $disk); }
 sub listed { return [sort map { $_->{volid} } on('gamma')->list_images($_[0], $storage, @_[1, 2])->@*]; }
