@@ -30,6 +30,18 @@ internal sealed partial record MountInfo(
     public static MountInfo? Of(string path) =>
         PathStatus.MountOf(path) is { } id ? All().FirstOrDefault(mount => mount.Id == $"{id}") : null;
 
+    /// <summary>A path, or the directory in which it would be made.</summary>
+    public static string NearestTo(string path)
+    {
+        string at = Path.GetFullPath(path);
+        while (!Path.Exists(at) && Path.GetDirectoryName(at) is { } parent)
+        {
+            at = parent;
+        }
+
+        return at;
+    }
+
     public static MountInfo Parse(string line)
     {
         string[] words = line.Split(' ');

@@ -12,13 +12,15 @@ internal static class ServingProcess
 
     /// <summary>
     /// Protects the process from paging and the OOM killer, either of which could deadlock write-back to its
-    /// devices. Also selects short GC pauses, and keeps freed memory from staying locked.
+    /// devices. Also selects short GC pauses, keeps freed memory from staying locked, and keeps data and
+    /// keys out of core dumps.
     /// </summary>
     /// <returns>Whether all protections are in place.</returns>
     public static bool Protect()
     {
         GCSettings.LatencyMode = GCLatencyMode.SustainedLowLatency;
         ProcessSetup.ReleaseLargeBlocks();
+        ProcessSetup.KeepMemoryOutOfDumps();
         bool isProtected = ProcessSetup.TrySetOomScore(OomScore);
         int locked = ProcessSetup.LockMemory();
         return isProtected && locked >= 0 && ProcessSetup.IsIoFlusher;

@@ -48,18 +48,10 @@ public static unsafe class ProcessSetup
 
     /// <summary>Lowers the process's out-of-memory score; false without permission.</summary>
     /// <param name="score">−1000 (never) to 1000.</param>
-    public static bool TrySetOomScore(int score)
-    {
-        try
-        {
-            File.WriteAllText("/proc/self/oom_score_adj", score.ToString());
-            return true;
-        }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
-        {
-            return false;
-        }
-    }
+    public static bool TrySetOomScore(int score) => TrySet("oom_score_adj", $"{score}");
+
+    /// <summary>Leaves only the registers in a core dump, whatever program collects it.</summary>
+    public static void KeepMemoryOutOfDumps() => _ = TrySet("coredump_filter", "0");
 
     /// <summary>The most files that the process may have open (RLIMIT_NOFILE).</summary>
     public static long MaxOpenFiles()
@@ -133,5 +125,18 @@ public static unsafe class ProcessSetup
         }
 
         return list;
+    }
+
+    private static bool TrySet(string setting, string value)
+    {
+        try
+        {
+            File.WriteAllText($"/proc/self/{setting}", value);
+            return true;
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            return false;
+        }
     }
 }

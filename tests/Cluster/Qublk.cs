@@ -91,7 +91,9 @@ internal static class Qublk
 
     private static Task<Outcome> ProgramAsync(
         TimeSpan time, IReadOnlyDictionary<string, string> variables, string[] command,
-        Func<Process, Task>? beginAsync = null) =>
-        new TestProcess(command) { Variables = new(variables, StringComparer.Ordinal), Limit = time }
-            .RunAsync(beginAsync);
+        Func<Process, Task>? beginAsync = null) => new TestProcess(command)
+        {
+            // Some hosts have their /tmp in memory.
+            Variables = new(variables, StringComparer.Ordinal) { ["QUBLK_VOLATILE"] = "on" }, Limit = time,
+        }.RunAsync(beginAsync);
 }

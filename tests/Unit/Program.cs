@@ -21,6 +21,8 @@ internal static class Program
 
     public static Task<int> Main(string[] args)
     {
+        // The repositories of the tests are in memory.
+        Environment.SetEnvironmentVariable("QUBLK_VOLATILE", "on");
         if (args.Length > 0 && args[0] == Child)
         {
             return Task.FromResult(CrashChild.Run(args[1..]));

@@ -30,7 +30,8 @@ internal static class Frontends
     public static bool AreAs(string volume, AttachmentView now, AttachRequest wanted, string nodeAddress) =>
         (now.Device is not null) == wanted.Ublk && now.HasTls() == (wanted.TlsCert is not null) &&
         now.Requested?.IsReadOnly == wanted.IsReadOnly && now.Requested?.VhostUser == wanted.VhostUser &&
-        IsNbdAs(volume, now, wanted, nodeAddress) && IsNvmeAs(now.Nvme, wanted);
+        IsNbdAs(volume, now, wanted, nodeAddress) && IsNvmeAs(now.Nvme, wanted) &&
+        AdmitsSameClients(RequestOf(now), wanted);
 
     /// <summary>Why a new export would be refused for its lack of a secret; null if it may not be.</summary>
     /// <param name="found">Null for a volume that does not exist yet.</param>
@@ -42,6 +43,12 @@ internal static class Frontends
         return hasNone && wanted is { Nvme: not null, NvmeSecret: null }
             ? $"{RequestRules.RiskOfNvme(volume)}; set {VolumeKeys.NvmeSecret} to a file, or to none" : null;
     }
+
+    // The URI of an export shows neither its TLS files, nor whether it listens on all addresses.
+    private static bool AdmitsSameClients(AttachRequest now, AttachRequest wanted) =>
+        now.Nbd is null || wanted.Nbd is null ||
+        ((now.TlsCert, now.TlsKey, now.TlsCa) == (wanted.TlsCert, wanted.TlsKey, wanted.TlsCa) &&
+            HostPort.IsWildcard(Parsed(now.Nbd).Host) == HostPort.IsWildcard(Parsed(wanted.Nbd).Host));
 
     private static bool IsNvmeAs(NvmeView? now, AttachRequest wanted) => now?.Host == wanted.Nvme &&
         (wanted.NvmeSecret is not { } secret ||

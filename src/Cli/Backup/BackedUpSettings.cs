@@ -11,6 +11,8 @@ namespace Ublk.Cli.Backup;
 /// <summary>A volume's settings as a backup keeps them: with the keys and words of a volume file.</summary>
 internal static class BackedUpSettings
 {
+    private const string HashedSerial = "serial hashed";
+
     // A copy is not the original's claim, whose namespace could otherwise restore all that is written to the
     // copy. An order to repair was meant for the original too.
     private static readonly string[] s_notInherited =
@@ -23,7 +25,15 @@ internal static class BackedUpSettings
         .. VolumeSetting.All.Where(one => one.IsExported(volume))
             .Select(one => $"{one.Key} {one.WordOf(volume)}"),
         .. volume.Labels?.Select(label => $"label {label.Key} {label.Value}") ?? [],
+        .. volume.HasHashedSerial == true ? [HashedSerial] : (string[])[],
     ];
+
+    /// <summary>
+    /// Whether a volume needs the hashed serial number to be the disk that its guest knows. Otherwise the
+    /// order of the restores would decide which of two similar names gets the plain one.
+    /// </summary>
+    public static bool HasHashedSerial(BackupSource source, string name) =>
+        source.Volume == name && source.Settings.Contains(HashedSerial, StringComparer.Ordinal);
 
     /// <summary>Completes what an operator has asked for. Keys of a later release are left out.</summary>
     public static VolumeSpec Under(VolumeSpec wanted, IReadOnlyList<string> lines)

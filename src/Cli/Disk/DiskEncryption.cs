@@ -24,8 +24,9 @@ internal sealed class DiskEncryption(string disk, string[]? line, string? givenK
     public string Unit =>
         $"systemd-cryptsetup@{Name.Replace("-", @"\x2d", StringComparison.Ordinal)}.service";
 
-    private string? KeyFile =>
-        givenKey ?? (line is null ? $"{KeyDirectory}/{Name}.key" : BootTable.KeyFileIn(line));
+    private string? KeyFile => givenKey ?? (line is null ? UsualKeyFile : BootTable.KeyFileIn(line));
+
+    private string UsualKeyFile => $"{KeyDirectory}/{Name}.key";
 
     // Without a key file, cryptsetup tries the header's tokens, such as that of a TPM.
     private string[] KeyOptions => File.Exists(KeyFile) ? [$"--key-file={KeyFile}"] : [];
@@ -46,12 +47,27 @@ internal sealed class DiskEncryption(string disk, string[]? line, string? givenK
                 $"{Device} exists, or has a line in {BootTable.Crypttab.FilePath}", "choose another --name");
         }
 
-        bool isNeeded = isNew ? givenKey is not null : line is null || !Path.Exists(Device);
+        bool isNeeded = isNew ? KeyFile != UsualKeyFile : line is null || !Path.Exists(Device);
         if (isNeeded && KeyFile is { } key && new FileInfo(key) is not { Exists: true, Length: > 0 })
         {
             throw new CommandException(ExitCode.NotFound,
                 $"nothing was changed: the key file {key} is missing or empty",
                 "put the disk's key there, or name its file with --key-file");
+        }
+    }
+
+    /// <summary>Refuses to put a new key in clear on the drive that it is to protect.</summary>
+    /// <param name="path">The disk's device or file.</param>
+    public void RequireKeyApart(string path)
+    {
+        if (givenKey is null && !EncryptedDevice.Holds(MountInfo.NearestTo(KeyDirectory)) &&
+            BlockDevices.DrivesOf(path)
+                .Intersect(BlockDevices.DrivesOf(KeyDirectory), StringComparer.Ordinal).Any())
+        {
+            throw CommandException.Unchanged(
+                $"the key would lie in {KeyDirectory} on the same drive as {path}, and protect nothing",
+                "name a key on another drive with --key-file. If you will move the key into a TPM, or " +
+                $"accept this, add --key-file {UsualKeyFile}");
         }
     }
 

@@ -32,11 +32,7 @@ internal sealed class DiskFile(string path, DiskPrograms programs)
                 $"{path} has {Sizes.Format(now)}, and a disk cannot shrink", "leave out --size");
         }
 
-        string directory = path;
-        while (!Directory.Exists(directory))
-        {
-            directory = Path.GetDirectoryName(directory)!;
-        }
+        string directory = MountInfo.NearestTo(Path.GetDirectoryName(path)!);
 
         // Others write each change to a new place, or are in memory or on another host.
         var host = new DriveInfo(directory);

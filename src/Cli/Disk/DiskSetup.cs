@@ -175,6 +175,7 @@ internal sealed class DiskSetup(string path, DiskLayout layout, DiskPrograms pro
         }
 
         DiskEncryption? luks = layout.IsEncrypted ? new(name, null, layout.KeyFile, programs) : null;
+        luks?.RequireKeyApart(path);
         luks?.RequirePossible(isNew: true);
         if (BootTable.Fstab.LineOf(0, luks?.Device ?? path) is [var source, ..])
         {

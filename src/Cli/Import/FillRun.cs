@@ -74,8 +74,12 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
             TellWhatIsLeftOut(manifest);
         }
 
-        VolumeRequest request =
-            RequestFor(spec, image.SizeBytes, image.BlockBytes) with { Filling = source.Name };
+        bool hashes =
+            image is BackupImage backup && BackedUpSettings.HasHashedSerial(backup.Manifest.Source, Name);
+        VolumeRequest request = RequestFor(spec, image.SizeBytes, image.BlockBytes) with
+        {
+            Filling = source.Name, HasHashedSerial = hashes ? true : null,
+        };
         if (found is not null)
         {
             Remark($"an earlier run has left volume {Name} unfinished; starting anew");

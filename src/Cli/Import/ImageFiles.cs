@@ -1,6 +1,8 @@
 using Ublk.Common;
 using Ublk.Local;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Snapshots;
+using Ublk.Replication.Store;
 using Ublk.Uring;
 
 namespace Ublk.Cli.Import;
@@ -47,14 +49,50 @@ internal static class ImageFiles
             }
         }
 
-        return format == Raw ? new RawImage(path)
-            : await QemuImage.OpenAsync(path, format, mayFollow, time, cancellationToken);
+        if (format != Raw)
+        {
+            return await QemuImage.OpenAsync(path, format, mayFollow, time, cancellationToken);
+        }
+
+        RequireWholeIfReplica(path);
+        return new RawImage(path);
     }
 
     /// <summary>The refusal of an image whose data is, in part, elsewhere.</summary>
     public static CommandException NamesOthers(string path, string others) => new(ExitCode.BadImage,
         $"{path} takes data from other files: {others}. If you trust it to name the right ones, add " +
         FollowOption);
+
+    // The new volume would give fresh checksums to whatever it is filled with.
+    private static void RequireWholeIfReplica(string path)
+    {
+        if (!File.Exists(ReplicaFormat.MetadataPath(path)))
+        {
+            return;
+        }
+
+        string? problem;
+        try
+        {
+            OpenedReplica replica = ReplicaStore.Inspect(path, SystemBoot.Of(path));
+            problem = replica.State.Missing.Count > 0 ? "was in a resync, and mixes old and new data" : null;
+            if (problem is null && replica.KeepsChecksums &&
+                ChecksumScan.Run(path, SystemBoot.Of(path), (_, _) => { }).Damaged is > 0 and var blocks)
+            {
+                problem = $"has corrupt blocks of 4 KiB: {blocks}";
+            }
+        }
+        catch (ReplicaStoreException unusable)
+        {
+            problem = $"cannot be checked ({unusable.Message})";
+        }
+
+        if (problem is not null)
+        {
+            throw new CommandException(ExitCode.BadImage, $"{path} is a replica that {problem}",
+                "choose another replica; to take this one as it is, import a copy of only its image");
+        }
+    }
 
     // Behind a directory that this user may not enter, opening it gives the better message.
     private static bool IsHidden(string path)

@@ -46,8 +46,8 @@ internal static class ServeCommand
     private static readonly Option<string?>[] s_settings =
     [
         Setting("data", "The node's data directory, for this daemon only (default: /var/lib/qublk)"),
-        Setting("volatile", "Whether a new node's data directory may be in memory, where a reboot erases " +
-            "it: on or off (default)"),
+        Setting("volatile", "Whether a new node's data directory may be in memory, and a new disk may be " +
+            "mounted without flushes: on or off (default)"),
         Setting("run", "Directory for sockets and files that last until reboot (default: /run/qublk)"),
         Setting("listen",
             "IP address to listen on (default: 0.0.0.0, or :: for a node with an IPv6 address)"),

@@ -8,8 +8,9 @@ using Ublk.Node.Snapshots.Scheduling;
 namespace Ublk.Cli.Snapshot;
 
 /// <summary>
-/// Finds the snapshots or backups that a schedule would delete at once, and that would otherwise stay. It
-/// asks the same rules as the scheduler, so it also finds what a schedule takes over from a cleared one.
+/// Finds the snapshots or backups that a schedule would delete at once, and that would otherwise stay; and
+/// the backups that it would end. It asks the same rules as the scheduler, so it also finds what a schedule
+/// takes over from a cleared one.
 /// </summary>
 /// <param name="wanted">The schedule that is about to be set; without a name, its volume's own.</param>
 internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
@@ -22,9 +23,10 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
             return;
         }
 
-        VolumeView[] volumes =
-            [.. (await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended)).Where(IsCovered)];
-        if (await DescribeAsync(volumes) is { } loss)
+        IReadOnlyList<VolumeView> all = await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended);
+        VolumeView[] volumes = [.. all.Where(IsCovered)];
+        string?[] losses = [await DescribeAsync(volumes), EndOfBackups(wanted.Name is null ? volumes : all)];
+        if (string.Join(", and ", losses.OfType<string>()) is [_, ..] loss)
         {
             session.Confirm(
                 $"this schedule {loss}", wanted.Name is null ? "volume" : "schedule",
@@ -80,6 +82,20 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
             ? await BackupsAsync(backups, volumes) : await SnapshotsAsync(volumes);
         string count = Phrase.Count(lost.Length, wanted.Backups is null ? "snapshot" : "backup");
         return lost is [] ? null : $"will delete {count}: {Phrase.Some(lost)}";
+    }
+
+    // 'set' replaces the whole schedule, and no alert tells of a volume that has none.
+    private string? EndOfBackups(IEnumerable<VolumeView> volumes)
+    {
+        string[] ended =
+        [
+            .. from volume in volumes
+               from former in SchedulesOf(volume)
+               where wanted.Backups is not null && former.Backups is not null && former.Name == wanted.Name &&
+                   (!IsCovered(volume) || former.Backups.Repository != wanted.Backups.Repository)
+               select $"{volume.Name} to {former.Backups!.Repository}",
+        ];
+        return ended is [] ? null : $"replaces another, and so ends the backups of {Phrase.Some(ended)}";
     }
 
     // A label can be set on any host, and the repository may be within reach of only the schedule's node.

@@ -106,6 +106,9 @@ internal sealed record VolumeRequest : PolicySettings
     /// </summary>
     public bool? AllowsDegraded { get; init; }
 
+    /// <summary>True to get the hashed serial number, as the volume that it restores had.</summary>
+    public bool? HasHashedSerial { get; init; }
+
     /// <summary>Its labels, at most 64.</summary>
     public IReadOnlyDictionary<string, string>? Labels { get; init; }
 }

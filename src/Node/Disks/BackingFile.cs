@@ -50,7 +50,6 @@ internal static class BackingFile
             return device;
         }
 
-        return Directory.Exists($"{device}/slaves") &&
-            Directory.GetFileSystemEntries($"{device}/slaves") is [var below] ? LoopUnder(below) : null;
+        return BlockDevices.PartsOf(device) is [var below] ? LoopUnder(below) : null;
     }
 }

@@ -1,6 +1,3 @@
-using Ublk.Common;
-using Ublk.Uring;
-
 namespace Ublk.Node.Disks;
 
 /// <summary>Asks the kernel whether dm-crypt lies below a filesystem, whoever has set that up.</summary>
@@ -14,28 +11,13 @@ internal static class EncryptedDevice
     {
         try
         {
-            return AreEncrypted(DevicesUnder(directory));
+            return AreEncrypted(BlockDevices.Under(directory));
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
             // The device is going away, which the disk's own check reports.
             return false;
         }
-    }
-
-    // As directories of sysfs. A btrfs has a number of its own, and may have several devices.
-    private static string[] DevicesUnder(string path)
-    {
-        if (MountInfo.Of(path) is not { Type: "btrfs" } btrfs)
-        {
-            return PathStatus.DeviceOf(path) is { } device ? [$"/sys/dev/block/{device}"] : [];
-        }
-
-        string? source = PathStatus.BlockDeviceAt(btrfs.Source);
-        return Directory.GetDirectories("/sys/fs/btrfs")
-            .Select(filesystem => $"{filesystem}/devices").Where(Directory.Exists)
-            .Select(Directory.GetFileSystemEntries)
-            .FirstOrDefault(all => all.Any(one => NumberOf(one) == source)) ?? [];
     }
 
     private static bool AreEncrypted(string[] devices) =>
@@ -53,15 +35,11 @@ internal static class EncryptedDevice
         {
             // A disk in a file. In a container, the file's path may mean something else, or nothing.
             string file = File.ReadAllText($"{device}/loop/backing_file").TrimEnd('\n');
-            string[] outer = DevicesUnder(file);
-            return !Array.Exists(outer, one => NumberOf(one) == NumberOf(device)) && AreEncrypted(outer);
+            string[] outer = BlockDevices.Under(file);
+            return !Array.Exists(outer, one => BlockDevices.NumberOf(one) == BlockDevices.NumberOf(device)) &&
+                AreEncrypted(outer);
         }
 
-        // LVM or RAID.
-        return Directory.Exists($"{device}/slaves") &&
-            AreEncrypted(Directory.GetFileSystemEntries($"{device}/slaves"));
+        return AreEncrypted(BlockDevices.PartsOf(device));
     }
-
-    private static string? NumberOf(string device) =>
-        File.Exists($"{device}/dev") ? File.ReadAllText($"{device}/dev").TrimEnd() : null;
 }

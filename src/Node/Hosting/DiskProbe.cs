@@ -34,6 +34,20 @@ internal static class DiskProbe
 
     private static readonly string[] s_forgetful = ["tmpfs", "ramfs", "rootfs"];
 
+    /// <summary>Refuses a new disk that is known to lose data at a reboot or a power cut.</summary>
+    /// <param name="checks">The results of <see cref="Run"/>.</param>
+    public static void RequireLasting(
+        string directory, IReadOnlyList<CheckReport> checks, NodeSettings settings)
+    {
+        if (settings.Volatile == OnOff.Off && checks.FirstOrDefault(
+            check => check is { Result: CheckReport.Failed, Name: Filesystem or DiskRules.FlushCheck })
+            is { } failed)
+        {
+            throw CommandException.Unchanged($"{directory} would lose data ({failed.Detail})",
+                $"{failed.Advice}; to accept it, turn the daemon's setting 'volatile' on");
+        }
+    }
+
     /// <summary>Runs the checks, which take a second or two.</summary>
     /// <param name="directory">The directory that will hold volumes.</param>
     /// <exception cref="CommandException">There is no such directory, or it cannot be used.</exception>

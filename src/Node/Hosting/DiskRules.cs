@@ -9,6 +9,9 @@ namespace Ublk.Node.Hosting;
 /// </summary>
 internal static class DiskRules
 {
+    /// <summary>Name of the check that flushes reach the medium.</summary>
+    public const string FlushCheck = "flushes";
+
     // A card needs longer than this to program a page, and a platter to come round.
     private const double CardUs = 100;
     private const double PlatterUs = 1000;
@@ -28,7 +31,7 @@ internal static class DiskRules
     /// <param name="directory">The data directory.</param>
     public static CheckReport Flushes(DiskPath? path, double medianUs, string directory)
     {
-        const string Name = "flushes";
+        const string Name = FlushCheck;
         string proof =
             $"only a power cut proves it: qublk doctor --data {ShellWord.Quote(directory)} --power-cut";
         if (path?.Options.Intersect(s_noFlushes, StringComparer.Ordinal).FirstOrDefault() is { } option)

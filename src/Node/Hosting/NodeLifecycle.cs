@@ -68,15 +68,9 @@ internal sealed class NodeLifecycle(
                 ListenPorts.Require(settings, ContactOf(0, request.Address, request));
             }
 
-            if (settings.Volatile == OnOff.Off && DiskProbe.IsInMemory(new DriveInfo(directory.Root)))
-            {
-                throw CommandException.Unchanged(
-                    $"{directory.Root} is in memory, so a reboot would lose this node's replicas and votes",
-                    "give the daemon a directory on a disk with the setting 'data'; for a trial, turn its " +
-                    "setting 'volatile' on");
-            }
-
-            string disk = DiskProbe.Summary(DiskProbe.Run(directory.Root, context.Time));
+            IReadOnlyList<CheckReport> checks = DiskProbe.Run(directory.Root, context.Time);
+            DiskProbe.RequireLasting(directory.Root, checks, settings);
+            string disk = DiskProbe.Summary(checks);
             NodeRequest named = request with { Name = request.Name ?? request.Replaces ?? HostName() };
             if (request.Token is null)
             {

@@ -79,7 +79,7 @@ internal sealed record NodeSettings
     /// <summary>Whether a busy I/O thread polls for a moment before it sleeps.</summary>
     public OnOff Polling { get; init; }
 
-    /// <summary>Whether a node may begin with a data directory that a reboot erases.</summary>
+    /// <summary>Whether a data directory in memory, or a disk that sends no flushes, is accepted.</summary>
     public OnOff Volatile { get; init; }
 
     /// <summary>Whether spare replicas may get short writes in batches.</summary>

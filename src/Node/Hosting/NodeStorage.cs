@@ -10,7 +10,7 @@ using Ublk.Uring;
 
 namespace Ublk.Node.Hosting;
 
-internal sealed class NodeStorage(RunningNode node) : INodeStorage
+internal sealed class NodeStorage(RunningNode node, NodeSettings settings) : INodeStorage
 {
     // A file beside an orphan. Its length is the orphan's age in seconds of the daemon's running time, which
     // no wrong clock can change. It has no contents, so it grows on a full disk too.
@@ -172,6 +172,7 @@ internal sealed class NodeStorage(RunningNode node) : INodeStorage
         (string path, string folder) = (disk.Path!, Own.FolderOf(disk));
         RequireOwnDisk(path, folder);
         IReadOnlyList<CheckReport> checks = DiskProbe.Run(path, node.Services.Time);
+        DiskProbe.RequireLasting(path, checks, settings);
         _ = Directory.CreateDirectory(folder, Private);
         DurableFile.SyncDirectory(path);
         return disk with { Findings = DiskProbe.Summary(checks) };

@@ -46,7 +46,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         Rpcs = rpcs;
         Metadata = metadata;
         Credentials = credentials;
-        Storage = new NodeStorage(this);
+        Storage = new NodeStorage(this, settings);
         ServiceManager = new SystemdManager(settings.Services, host.HasDevices, host.Time);
         Peers = peers;
         Control = control;

@@ -320,6 +320,7 @@ internal sealed class ObservedCluster
             Failover = volume.Failover,
             Degrade = volume.Degrade,
             IsLatched = volume.IsLatched ? true : null,
+            HasHashedSerial = volume.HasHashedSerial ? true : null,
             Standing = volume.Standing,
             Filling = volume.Filling,
             Origin = volume.Origin ?? (volume.Restored is [var oldest, ..] ? oldest.Filling : null),

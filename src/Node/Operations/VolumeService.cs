@@ -92,7 +92,8 @@ internal sealed class VolumeService(
             throw tooFew.WithAdvice($"node {own.Name} cannot report on itself: {problem}");
         }
 
-        bool hashes = SerialNumbers.IsTaken(cluster.Metadata.State, request.Name, oldName: null);
+        bool hashes = request.HasHashedSerial == true ||
+            SerialNumbers.IsTaken(cluster.Metadata.State, request.Name, oldName: null);
         command = command with { HasHashedSerial = hashes };
 
         // An operator who stops waiting must not leave the volume half created: it is finished or undone.
@@ -132,7 +133,7 @@ internal sealed class VolumeService(
         bool shares = clone is { Shareable.Count: > 0 };
         ReplicaGoal goal = GoalOf(request, observed.State);
         DegradePolicy degrade = request.Degrade ?? DegradeRules.UsualFor(observed.State, goal.Replicas);
-        DiskChoice disks = DisksFor(request, observed, clone);
+        DiskChoice disks = DisksFor(request, goal, observed, clone);
         IReadOnlyList<uint> nodes = NodesFor(request, goal, degrade, observed.State, disks);
         if (nodes.FirstOrDefault(node => observed.ReportOf(node) is null) is > 0 and uint silent)
         {
@@ -275,7 +276,8 @@ internal sealed class VolumeService(
     }
 
     // A drill's volume lies in the data directory if it can, because that is the disk which a drill fills.
-    private static DiskChoice DisksFor(VolumeRequest request, ObservedCluster observed, ClonePlan? clone)
+    private static DiskChoice DisksFor(
+        VolumeRequest request, ReplicaGoal goal, ObservedCluster observed, ClonePlan? clone)
     {
         IReadOnlyList<NodeCapacity> disks = observed.Rooms;
         if (clone is { Shareable.Count: > 0 })
@@ -288,11 +290,20 @@ internal sealed class VolumeService(
         }
 
         string? diskClass = request.Class == "" ? null : request.Class;
-        return new(observed.State, disks, request.SizeBytes, diskClass)
+        DiskChoice Choice(bool needsEncryption) =>
+            new(observed.State, disks, request.SizeBytes, diskClass) { NeedsEncryption = needsEncryption };
+        if (clone is not null)
         {
-            NeedsEncryption =
-                clone is not null && DiskChoice.StaysEncrypted(observed.Rooms, clone.Source, diskClass),
-        };
+            return Choice(DiskChoice.StaysEncrypted(observed.Rooms, clone.Source, diskClass));
+        }
+
+        // The data of a backup, an image or a standby's source may have been encrypted where it was.
+        DiskChoice encrypted = Choice(needsEncryption: true);
+        bool IsWanted(NodeCapacity room) => request.Nodes is [] ||
+            request.Nodes.Contains(observed.State.Node(room.Node)!.Name, StringComparer.Ordinal);
+        return request.Filling is not null &&
+            encrypted.Best.Count(room => room.Obstacle is null && IsWanted(room)) >= goal.Replicas
+            ? encrypted : Choice(needsEncryption: false);
     }
 
     private static IReadOnlyList<uint> NodesFor(

@@ -41,8 +41,12 @@ public sealed class BackupStatusTests
             Assert.Contains(
                 "schedule gold no longer backs up",
                 (await node.TypeAsync("volume label copy tier=tin")).Done().Error);
+            (await node.TypeAsync($"backup schedule set {far} db"))
+                .Refused(2, $"ends the backups of db to {near}", "--yes");
+            (await node.TypeAsync($"backup schedule set {far} copy --name far"))
+                .Refused(2, $"ends the backups of db to {far}", "--yes");
             Assert.Contains(
-                $"this ends the backups to {near}", await TypeAsync($"backup schedule set {far} db"));
+                $"this ends the backups to {near}", await TypeAsync($"backup schedule set {far} db --yes"));
             Assert.Matches($@"\ndb +never +- +02:00 .* {far} *\n", await TypeAsync("status"));
 
             // The name comes from the node's copy of the metadata, which is written once a second.

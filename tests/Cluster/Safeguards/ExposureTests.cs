@@ -156,6 +156,12 @@ public sealed class ExposureTests
             Assert.Contains("no encrypted disk",
                 (await alpha.TypeAsync("volume create copy --from db@one --node gamma")).Error);
 
+            // Data from elsewhere goes to encrypted disks, although gamma has the least.
+            await File.WriteAllBytesAsync($"{alpha.Log}.raw", bytes[..(1 << 20)]);
+            (await alpha.TypeAsync($"volume create filled --from-image {alpha.Log}.raw")).Done();
+            Assert.DoesNotContain(
+                "gamma", TestCluster.HoldersOf(await cluster.ViewAsync("filled")), StringComparer.Ordinal);
+
             // Nobody can ask a dead node what its disk was.
             await cluster.Beta.KillAsync();
             Assert.Contains(
@@ -190,6 +196,14 @@ public sealed class ExposureTests
             (await alpha.TypeAsync($"backup schedule set {repository.Root} db")).Done();
             _ = await alpha.TellsAsync("db", "backup-not-encrypted");
         });
+    }
+
+    [Fact]
+    public async Task ACoreDumpOfTheDaemonHasNoMemory()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        Assert.Equal(
+            "00000000\n", await File.ReadAllTextAsync($"/proc/{cluster.Alpha.ProcessId}/coredump_filter"));
     }
 
     // The file of the loop device lies on the encrypted disk.

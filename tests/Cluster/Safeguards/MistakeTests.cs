@@ -45,11 +45,72 @@ public sealed class MistakeTests
             TestNode beta = cluster.Beta;
             string token = (await cluster.Alpha.DoAsync("token", "create", "--json")).Json
                 .GetProperty("token").GetString()!;
-            (await beta.TypeAsync($"node init --address {beta.Address}")).Refused(Busy, "is in memory");
+            (await beta.TypeAsync($"node init --address {beta.Address}")).Refused(Busy, "in memory");
             (await beta.TypeAsync($"node join {token} --address {beta.Address}")).Refused(Busy, "in memory");
             Assert.False(beta.IsNodes);
         });
     }
+
+    [Fact]
+    public async Task ADiskThatSendsNoFlushesIsRefused()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "mounts need root");
+        await using TestCluster cluster =
+            await TestCluster.StartAsync(nodes: 1, diskMebibytes: 64, filesystem: "ext4",
+                set: node => node.Settings["volatile"] = "off");
+        await cluster.GuardAsync(async () =>
+        {
+            await using var disk = new TestDisk($"{cluster.Alpha.Log}.fast");
+            await disk.MountExt4Async(64);
+            await disk.RemountAsync("nobarrier");
+            (await cluster.Alpha.AskAsync("disk", "add", disk.Mount)).Refused(Busy, "with nobarrier");
+            await disk.RemountAsync("barrier");
+            await cluster.Alpha.DoAsync("disk", "add", disk.Mount);
+        });
+    }
+
+    [Fact]
+    public Task NoRepositoryOrKeyGoesIntoMemory() => RunAsync(async (alpha, bench) =>
+    {
+        string place = $"/dev/shm/qublk-test-{Environment.ProcessId}-unused";
+        const string Init = "env -u QUBLK_VOLATILE \"$@\" backup init";
+        (await bench.ShellAsync(alpha, $"{Init} {place}")).Refused(2, "is in memory");
+        (await bench.ShellAsync(alpha, $"{Init} repository --key-file {place} --naming-key-file naming"))
+            .Refused(2, "is in memory");
+        Assert.False(Path.Exists(place) || Path.Exists(bench.PathOf("repository")));
+    });
+
+    [Fact]
+    public Task ARottenReplicaIsNotImported() => RunAsync(async (alpha, bench) =>
+    {
+        byte[] disk = Workbench.Disk(8 * Mebibyte);
+        await File.WriteAllBytesAsync(bench.PathOf("old.img"), disk);
+        string id = new('1', 32), create = "\"$@\" volume create --from-image old.img --format raw";
+        (await bench.ShellAsync(alpha, "\"$@\" replica format old.img --import --checksums --replica 1 " +
+            $"--cluster {id} --volume {id} && {create} sound")).Done();
+        await Workbench.AssertHoldsAsync(alpha, "sound", disk, disk.Length);
+        (await bench.ShellAsync(alpha, $"printf rot 1<>old.img; {create} rotten"))
+            .Refused(BadImage, "is a replica that", "a copy of only its image");
+        Assert.Null(await alpha.VolumeAsync("rotten"));
+    });
+
+    [Fact]
+    public Task ARestoreKeepsTheSerialNumberInAnyOrder() => RunAsync(async (alpha, bench) =>
+    {
+        const string First = "a-guest-with-a-long-name-0", Second = "a-guest-with-a-long-name-1";
+        (await bench.ShellAsync(alpha, $"""
+            set -e
+            "$@" backup init repository
+            for name in {First} {Second}; do
+                "$@" volume create $name --size 1M
+                "$@" backup run repository $name --local
+            done
+            for name in {First} {Second}; do "$@" volume delete $name --yes; done
+            for name in {Second} {First}; do "$@" volume create $name --from-backup repository:$name; done
+            """)).Done();
+        Assert.Null((await alpha.VolumeAsync(First))!.Value.Member("hasHashedSerial"));
+        Assert.True((await alpha.VolumeAsync(Second))!.Value.GetProperty("hasHashedSerial").GetBoolean());
+    });
 
     [Fact]
     public async Task AHookThatKnowsNoFreezeMakesNoFrozenSnapshot()

@@ -190,6 +190,24 @@ public sealed class ApplyPlannerTests
         }
     }
 
+    [Theory]
+    [InlineData("0.0.0.0:7", "/c", true)]
+    [InlineData("0.0.0.0:7", "/other", false)]
+    [InlineData("a.example:7", "/c", false)]
+    public void AnotherAuthorityOrANarrowerAddressIsAChange(string nbd, string authority, bool isSame)
+    {
+        var open = new AttachRequest { Ublk = true, Nbd = "0.0.0.0:7", TlsCert = "/a", TlsKey = "/b" };
+        ClusterView cluster = With(s_web with
+        {
+            Attachment = s_web.Attachment! with
+            {
+                Nbd = "nbds://a.example:7/web", Requested = open with { TlsCa = "/c" },
+            },
+        });
+        string keys = $"node: a, ublk: true, nbd: '{nbd}', tls-cert: /a, tls-key: /b, tls-ca: {authority}";
+        Assert.Equal(isSame, Plan($"name: web, attachment: {{{keys}}}", cluster).IsEmpty);
+    }
+
     [Fact]
     public void ALiveMigrationIsNotDisturbed()
     {

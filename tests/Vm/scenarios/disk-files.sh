@@ -27,7 +27,8 @@ set_up() {
     local volume
     "$qublk" node init --address 127.0.0.1 --name alpha
     "$qublk" disk add $disks/pool.img --size 512M --replaces data --class pool
-    "$qublk" disk add $disks/safe.img --size 512M --encrypt --class safe
+    expect_code 6 "$qublk" disk add $disks/safe.img --size 512M --encrypt --class safe
+    "$qublk" disk add $disks/safe.img --size 512M --encrypt --class safe --key-file "${key/vdb/safe}"
     "$qublk" disk add /dev/vdb --encrypt --class vdb
     "$qublk" volume create plain --size 16M --class pool
     "$qublk" volume create small --size 16M --class pool --block-size 512

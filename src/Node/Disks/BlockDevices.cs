@@ -1,0 +1,51 @@
+using Ublk.Common;
+using Ublk.Uring;
+
+namespace Ublk.Node.Disks;
+
+/// <summary>Finds the devices below a path, each as its directory in sysfs. Blocks.</summary>
+internal static class BlockDevices
+{
+    /// <summary>Those of a path's filesystem. A btrfs has its own number, and may have several.</summary>
+    public static string[] Under(string path)
+    {
+        if (MountInfo.Of(path) is not { Type: "btrfs" } btrfs)
+        {
+            return PathStatus.DeviceOf(path) is { } device ? [$"/sys/dev/block/{device}"] : [];
+        }
+
+        string? source = PathStatus.BlockDeviceAt(btrfs.Source);
+        return Directory.GetDirectories("/sys/fs/btrfs")
+            .Select(filesystem => $"{filesystem}/devices").Where(Directory.Exists)
+            .Select(Directory.GetFileSystemEntries)
+            .FirstOrDefault(all => all.Any(one => NumberOf(one) == source)) ?? [];
+    }
+
+    /// <summary>The devices of which LVM, RAID or a mapping has made one.</summary>
+    public static string[] PartsOf(string device) =>
+        Directory.Exists($"{device}/slaves") ? Directory.GetFileSystemEntries($"{device}/slaves") : [];
+
+    /// <summary>MAJOR:MINOR; null if it is no device.</summary>
+    public static string? NumberOf(string device) =>
+        File.Exists($"{device}/dev") ? File.ReadAllText($"{device}/dev").TrimEnd() : null;
+
+    /// <summary>The whole drives that hold a block device, a file or a directory.</summary>
+    /// <param name="path">It need not exist yet.</param>
+    public static IEnumerable<string> DrivesOf(string path)
+    {
+        string[] devices = PathStatus.BlockDeviceAt(path) is { } number ? [$"/sys/dev/block/{number}"]
+            : Under(MountInfo.NearestTo(path));
+        return devices.Where(Directory.Exists).SelectMany(DrivesBelow);
+    }
+
+    private static IEnumerable<string> DrivesBelow(string link)
+    {
+        string device = Directory.ResolveLinkTarget(link, returnFinalTarget: true)?.FullName ?? link;
+        if (PartsOf(device) is [_, ..] parts)
+        {
+            return parts.SelectMany(DrivesBelow);
+        }
+
+        return [File.Exists($"{device}/partition") ? Path.GetDirectoryName(device)! : device];
+    }
+}
