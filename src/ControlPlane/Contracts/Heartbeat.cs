@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Contracts;
@@ -31,6 +32,10 @@ internal sealed record Heartbeat
 
     /// <summary>The names of its disks that do not work; null for none.</summary>
     public IReadOnlyList<string>? BadDisks { get; init; }
+
+    /// <summary>How often this daemon has opened a replica again, which may leave that in doubt.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public int Reopenings { get; init; }
 
     /// <summary>Why its log does not run, if it is a voter; otherwise null.</summary>
     public LogFault? LogFault { get; init; }

@@ -104,6 +104,9 @@ internal sealed record ReplicaStatus
     /// </summary>
     public bool IsVoided { get; init; }
 
+    /// <summary>True if it is voided, or its disk has failed since it was last in sync; else null.</summary>
+    public bool? IsInDoubt { get; init; }
+
     /// <summary>Number of the newest configuration that it has recorded; 0 if unknown.</summary>
     public ulong Configuration { get; init; }
 

@@ -67,8 +67,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     /// <inheritdoc cref="NodeWatch.IsLost"/>
     public bool IsLost(uint node, long nowMs) => _watch.IsSteady && _watch.IsLost(node, nowMs);
 
-    /// <inheritdoc cref="Heartbeat.BadDisks"/>
-    public IReadOnlyList<string> BadDisksOf(uint node) => _watch.BeatOf(node)?.BadDisks ?? [];
+    /// <inheritdoc cref="NodeWatch.BeatOf"/>
+    public Heartbeat? BeatOf(uint node) => _watch.BeatOf(node);
 
     /// <inheritdoc cref="SynchronizedController.LogFaultOf"/>
     public LogFault? LogFaultOf(uint node, long nowMs)

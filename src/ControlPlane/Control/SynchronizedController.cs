@@ -112,12 +112,12 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         }
     }
 
-    /// <summary>The disks that did not work at a node's last heartbeat.</summary>
-    public IReadOnlyList<string> BadDisksOf(uint node)
+    /// <inheritdoc cref="NodeWatch.BeatOf"/>
+    public Heartbeat? BeatOf(uint node)
     {
         lock (_lock)
         {
-            return _controller.BadDisksOf(node);
+            return _controller.BeatOf(node);
         }
     }
 

@@ -283,7 +283,7 @@ internal static partial class FindingCode
     public const string ReplicaLinkSlow = "replica-link-slow";
 
     /// <summary>A replica may have lost unflushed writes in a power cut or a disk failure.</summary>
-    /// <remarks>No action is needed. It resyncs when the volume is served.</remarks>
+    /// <remarks>No action is needed. It resyncs by itself, also in a detached volume.</remarks>
     public const string ReplicaMemoryLost = "replica-memory-lost";
 
     /// <summary>

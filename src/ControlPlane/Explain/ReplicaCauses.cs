@@ -137,7 +137,8 @@ internal static class ReplicaCauses
             "failure, or its files were copied: until it is in sync again, recovery depends on the other " +
             "replicas; " +
             $"{ReplicaRemedy.Meanwhile(s, replica)}. " +
-            "It resyncs automatically when the volume is served.", OperatorCommand.Show(s.Volume));
+            "The cluster resyncs it by itself while enough replicas answer.",
+            OperatorCommand.Show(s.Volume));
 
     private static Finding? Learning(VolumeSituation s, ReplicaStanding replica) =>
         replica.Decides ? null : Findings.Of(FindingCode.ReplicaLearning, Severity.Note,

@@ -140,6 +140,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         Level = ClusterRules.Level,
         BadDisks = _host.Replicas.Disks.All.Where(disk => disk.Health.State != DiskState.Ok)
             .Select(disk => disk.Name).ToArray() is [_, ..] bad ? bad : null,
+        Reopenings = _host.Replicas.Reopenings,
         LogFault = Metadata.LogFault,
         Log = Metadata.LogRevision is { } revision ? new(revision, Metadata.Leader is not null) : null,
         Heard = Control.Heard(),

@@ -5,8 +5,8 @@ using Ublk.Replication.Runtime;
 namespace Ublk.Node.Operations;
 
 /// <summary>
-/// Finds the stale replicas of a detached volume. A replica does not know what was written in its absence,
-/// so their positions are compared. Only a writer can tell how much one lacks. Pure.
+/// Finds the replicas of a detached volume that are stale or in doubt. A replica does not know what was
+/// written in its absence, so their positions are compared. Only a writer can tell how much one lacks. Pure.
 /// </summary>
 internal sealed class DetachedLag
 {
@@ -29,7 +29,7 @@ internal sealed class DetachedLag
         _newest = _open.Select(one => (one.Status.Epoch, one.Status.Applied)).DefaultIfEmpty().Max();
     }
 
-    /// <summary>Whether all replicas answer, vote and lack nothing.</summary>
+    /// <summary>Whether all replicas answer, vote and are sure to lack nothing.</summary>
     public bool IsWhole => _open.Length == _volume.Replicas.Count && !_open.Any(Lags);
 
     /// <summary>The replicas that a writer could bring into sync, and into the group.</summary>
@@ -71,6 +71,14 @@ internal sealed class DetachedLag
             };
         }
 
+        if (IsInDoubt(status))
+        {
+            return view with
+            {
+                MissingRegions = null, Problem = "it may have lost writes, and has not been compared yet",
+            };
+        }
+
         if (HasEnough(group => group.Rule().RecoveryQuorum))
         {
             return view;
@@ -82,6 +90,9 @@ internal sealed class DetachedLag
         };
     }
 
+    // Release 0.5 tells only of a voided one.
+    private static bool IsInDoubt(ReplicaStatus status) => status.IsVoided || status.IsInDoubt == true;
+
     // A closed replica tells no position.
     private bool IsOvertaken(ReplicaStatus status) =>
         status.Epoch is not null && (status.Epoch, status.Applied) != _newest;
@@ -92,7 +103,7 @@ internal sealed class DetachedLag
     private bool IsStale(ReplicaStatus status) => status.MissingRegions > 0 || IsOvertaken(status);
 
     private bool Lags((ReplicaRecord Replica, ReplicaStatus Status) one) =>
-        IsStale(one.Status) || _volume.IsExcluded(one.Replica.Id);
+        IsStale(one.Status) || IsInDoubt(one.Status) || _volume.IsExcluded(one.Replica.Id);
 
     private bool IsUsable((ReplicaRecord Replica, ReplicaStatus Status) one) =>
         _volume.IsWanted(one.Replica.Id) && _state.Node(one.Replica.Node) is { Maintenance: null };

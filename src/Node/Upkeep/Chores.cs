@@ -14,7 +14,11 @@ namespace Ublk.Node.Upkeep;
 /// <param name="BadDisks">The disks that did not work at their node's last heartbeat.</param>
 internal sealed record UpkeepFacts(
     ClusterState State, bool Leads, IReadOnlyList<JobRecord> Jobs, IReadOnlyList<uint> Lost,
-    IReadOnlyList<(uint Node, string Disk)> BadDisks, long NowMs, long UnixMs);
+    IReadOnlyList<(uint Node, string Disk)> BadDisks, long NowMs, long UnixMs)
+{
+    /// <summary>Each node's entry changes whenever it has opened the files of a replica again.</summary>
+    public IReadOnlyList<(uint Node, ulong Nonce, int Reopenings)> Openings { get; init; } = [];
+}
 
 /// <summary>
 /// The part of the planner for what no command has asked for. It removes what ended work has left, and
@@ -46,6 +50,7 @@ internal sealed class Chores(ControlOptions options)
             where T : notnull =>
                 keys.ToDictionary(key => key, key => before.GetValueOrDefault(key, facts.NowMs));
 
+        ForgetWhole(facts);
         _facts = facts;
         _badSinceMs = Since(facts.BadDisks, _badSinceMs);
         _backoff.Follow(facts.Jobs, facts.NowMs);
@@ -53,7 +58,6 @@ internal sealed class Chores(ControlOptions options)
         _remoteSinceMs = Since(
             facts.State.Volumes.Where(ReplicaUpkeep.WantsLocal).Select(one => (one.Id, one.Attachment!.Node)),
             _remoteSinceMs);
-        _wholeUntilMs = _wholeUntilMs.Where(one => facts.NowMs < one.Value).ToDictionary();
         HashSet<string> busy = [.. steps.Select(one => one.Step.Volume)];
         Memories = facts.State.Volumes
             .Where(volume => busy.Contains(volume.Id) || (facts.Leads && MayNeedWork(volume)) ||
@@ -95,6 +99,20 @@ internal sealed class Chores(ControlOptions options)
 
         bool isEnding = steps.Any(one => one.Memory.Outcome is not null && one.Index == one.Job.Ended);
         return _facts.Leads && !isEnding ? NextJob(goal, unchangedMs) : null;
+    }
+
+    // Without a writer, a replica comes into doubt only when its files are opened.
+    private void ForgetWhole(UpkeepFacts facts)
+    {
+        _wholeUntilMs = _wholeUntilMs.Where(one => facts.NowMs < one.Value).ToDictionary();
+        foreach ((uint node, _, _) in facts.Openings.Except(_facts?.Openings ?? []))
+        {
+            foreach (VolumeRecord volume in facts.State.Volumes.Where(
+                one => one.Replicas.Any(replica => replica.Node == node)))
+            {
+                _ = _wholeUntilMs.Remove((volume.Id, volume.Version));
+            }
+        }
     }
 
     private Decision? NextJob(Goal goal, long unchangedMs)

@@ -111,12 +111,17 @@ internal sealed partial class PlannerLoop(ClusterOperations operations, StepPlan
     {
         ClusterState state = _cluster.Metadata.State;
         NodeRecord[] expected = [.. state.Nodes.Where(node => node.Maintenance is null)];
+        Heartbeat[] beats =
+            [.. state.Nodes.Select(node => _cluster.Node.Control.BeatOf(node.Id)).OfType<Heartbeat>()];
         var facts = new UpkeepFacts(
             state, _cluster.Metadata.IsLeader, state.Jobs,
             [.. expected.Select(node => node.Id).Where(_cluster.Node.Control.IsLost)],
-            [.. expected.SelectMany(
-                node => _cluster.Node.Control.BadDisksOf(node.Id), (node, disk) => (node.Id, disk))],
-            _nowMs, time.GetUtcNow().ToUnixTimeMilliseconds());
+            [.. beats.Where(beat => expected.Any(node => node.Id == beat.Node))
+                .SelectMany(beat => beat.BadDisks ?? [], (beat, disk) => (beat.Node, disk))],
+            _nowMs, time.GetUtcNow().ToUnixTimeMilliseconds())
+        {
+            Openings = [.. beats.Select(beat => (beat.Node, beat.Nonce, beat.Reopenings))],
+        };
         _planner.Collect(facts, state.Jobs.Where(operations.Jobs.IsDueHere));
         return facts;
     }

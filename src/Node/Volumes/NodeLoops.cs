@@ -99,6 +99,9 @@ internal sealed class NodeLoops
     /// <summary>The <see cref="Loop.BusyNs"/> of each loop, in their order.</summary>
     public IEnumerable<long> BusyNs => _loops.Select(loop => loop.Loop.BusyNs);
 
+    /// <inheritdoc cref="ReplicaServer.Reopenings"/>
+    public int Reopenings => _loops.Sum(loop => loop.Replicas.Reopenings);
+
     /// <summary>For a witness: no thread, no io_uring and no port.</summary>
     public static NodeLoops None() => new();
 

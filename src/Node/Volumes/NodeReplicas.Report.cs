@@ -17,6 +17,9 @@ internal sealed record StorageReport(
 /// <content>Tells of the replicas and their disks, and never waits for an added disk that hangs.</content>
 internal sealed partial class NodeReplicas
 {
+    /// <inheritdoc cref="Heartbeat.Reopenings"/>
+    public int Reopenings => _loops.Reopenings;
+
     /// <summary>The status of a replica. On its loop.</summary>
     public static ReplicaStatus ReportOf(ReplicaName name, ServedReplica served)
     {
@@ -35,6 +38,7 @@ internal sealed partial class NodeReplicas
             HasAllChecksums = served.HasAllChecksums,
             MissingRegions = served.MissingRegions,
             IsVoided = served.IsVoided,
+            IsInDoubt = served.IsInDoubt ? true : null,
             Configuration = served.Configuration,
             Epoch = served.Position?.Epoch,
             Applied = served.Position?.Sequence,

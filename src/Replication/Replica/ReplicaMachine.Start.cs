@@ -15,6 +15,7 @@ public sealed partial class ReplicaMachine
         ReplicaCondition condition = State.Condition |
             (opened.MustBeVoided ? ReplicaCondition.Voided : ReplicaCondition.Sound) |
             (opened.HasFailed ? ReplicaCondition.Failed : ReplicaCondition.Sound);
+        _openingCondition = condition;
         if (condition != State.Condition)
         {
             bool isNew = opened.MustBeVoided &&

@@ -33,6 +33,7 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
     private readonly ReplicaSessions _sessions = new();
     private readonly RangeOrder _order;
     private bool _isReady;
+    private ReplicaCondition _openingCondition;
     private bool _isDead;
     private long _lastWriteAt;
 
@@ -121,6 +122,9 @@ public sealed partial class ReplicaMachine : IMetadataLogEffects
 
     /// <summary>Whether bringing data to stable media failed: only a new process may try again.</summary>
     public bool HasFailed => _context.IsFailed;
+
+    /// <summary>Whether it is voided or failed, also while its opening has yet to record that.</summary>
+    public bool IsInDoubt => (_isReady ? State.Condition : _openingCondition) != ReplicaCondition.Sound;
 
     /// <summary>Whether operations wait because the image has no room for them.</summary>
     public bool LacksRoom => _writes.LacksRoom;

@@ -65,6 +65,7 @@ public sealed class ReplicaServer : ISessionHost
     private readonly List<ServedReplica> _replicas = [];
     private readonly List<(ReplicaPeer Peer, Task Run)> _peers = [];
     private bool _isStopping;
+    private int _reopenings;
 
     /// <summary>Creates a server without replicas.</summary>
     /// <param name="loop">The loop; the caller is its thread.</param>
@@ -88,6 +89,9 @@ public sealed class ReplicaServer : ISessionHost
     /// <summary>Sessions of other nodes.</summary>
     public int SessionCount => _peers.Count;
 
+    /// <summary>How often the files of a replica were opened again. Any thread.</summary>
+    public int Reopenings => Volatile.Read(ref _reopenings);
+
     /// <summary>Serves a replica: it is opened as soon as its disk lets it.</summary>
     /// <param name="contention">That of its disk; null for the server's.</param>
     public ServedReplica Add(string image, Contention? contention = null)
@@ -101,6 +105,7 @@ public sealed class ReplicaServer : ISessionHost
         var replica = new ServedReplica(image, settings, _loop, _options.IncomingBytes, _ticks)
         {
             Contention = contention ?? Contention,
+            OnReopened = () => Interlocked.Increment(ref _reopenings),
         };
         _replicas.Add(replica);
         _ = replica.OnTick(); // Begins to open it, which is its first event.

@@ -78,6 +78,12 @@ public sealed class ServedReplica : IReplicaOwner
     public bool IsVoided => IsOpen &&
         (Replica.Driver!.Machine.State.Condition & ReplicaCondition.Voided) != ReplicaCondition.Sound;
 
+    /// <summary>Whether it is voided or has failed, which only a writer can settle.</summary>
+    public bool IsInDoubt => IsOpen && Replica.Driver!.Machine.IsInDoubt;
+
+    /// <summary>Called when its files are opened for the second time or later.</summary>
+    internal Action? OnReopened { get; init; }
+
     /// <summary>Number of the newest configuration that it has recorded; 0 while it is closed.</summary>
     public ulong Configuration => IsOpen ? Replica.Driver!.Machine.State.Configuration?.Number ?? 0 : 0;
 
@@ -272,6 +278,11 @@ public sealed class ServedReplica : IReplicaOwner
     {
         if (replica.Driver is { } driver)
         {
+            if (_identity is not null)
+            {
+                OnReopened?.Invoke();
+            }
+
             _identity = driver.Files.Identity;
             _openedAt = _loop.NowNs;
         }

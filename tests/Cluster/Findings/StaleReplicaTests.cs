@@ -8,7 +8,7 @@ using Xunit;
 
 namespace Ublk.Tests.Cluster.Findings;
 
-/// <summary>A replica that has missed writes, in a volume that nobody attaches.</summary>
+/// <summary>A replica that has missed writes, or may have, in a volume that nobody attaches.</summary>
 public sealed class StaleReplicaTests
 {
     private const int Busy = 6;
@@ -44,7 +44,7 @@ public sealed class StaleReplicaTests
             beta.Thaw();
 
             await DoWhenLedAsync(alpha, "node", "uncordon", "beta");
-            await UntilCaughtUpAsync(alpha);
+            await UntilCaughtUpAsync(alpha, "db");
             Assert.Null(ImageFile.DifferenceOf(images[0], images[2]));
             _ = await alpha.FindingAsync("db", FindingCode.Detached);
         });
@@ -75,18 +75,107 @@ public sealed class StaleReplicaTests
                 alpha, "b", b => b.Member("attachment") is not null, "is attached for its catch-up");
             await client.CallAsync(VolumeApi.DeleteVolume.For("b"), default);
 
-            await UntilCaughtUpAsync(alpha);
+            await UntilCaughtUpAsync(alpha, "db");
             Assert.Null(ImageFile.DifferenceOf(images[0], images[1]));
             await TestCluster.UntilServedAsync(alpha, "a", beta);
             (await alpha.AskAsync("volume", "delete", "a", "--yes")).Refused(Busy, "is attached");
         });
     }
 
+    [Fact]
+    public async Task AReplicaWhoseDiskWasUnmountedIsSettledSoThatAnotherNodeMayDie()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "loop devices need root");
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            await cluster.Beta.DoAsync("disk", "remove", "data");
+            TestDisk disk = await cluster.AddDiskAsync(cluster.Beta, "one");
+            byte[] bytes = await WriteAndDetachAsync(cluster.Alpha);
+            await disk.UnmountAsync();
+            await UntilClosedAsync(cluster.Alpha);
+            await disk.MountAgainAsync();
+            await SurvivesALossAsync(cluster, bytes);
+        });
+    }
+
+    [Fact]
+    public async Task AReplicaWhoseFilesWereCopiedIsSettledAlthoughItsVolumeWasFoundWhole()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode alpha, TestNode gamma) = (cluster.Alpha, cluster.Gamma);
+            byte[] bytes = await WriteAndDetachAsync(alpha);
+            string image = ImageOn(cluster.Beta, cluster.ImagesOf((await alpha.VolumeAsync("db"))!.Value));
+
+            // The leader has looked at the volume by the time that it has healed a later one.
+            await alpha.ServeAsync(new VolumeRequest { Name = "later", SizeBytes = 1 << 20 });
+            await gamma.KillAsync();
+            _ = await alpha.FillAsync("later", 1, seed: 4);
+            await DoWhenLedAsync(alpha, "volume", "detach", "later");
+            await gamma.StartAsync();
+            await UntilCaughtUpAsync(alpha, "later");
+
+            string[] files =
+                Directory.GetFiles(Path.GetDirectoryName(image)!, $"{Path.GetFileName(image)}*");
+            string away = Directory.CreateDirectory(Path.Combine(cluster.Beta.Data, "away")).FullName;
+            Array.ForEach(files, file => File.Move(file, Path.Combine(away, Path.GetFileName(file))));
+            await UntilClosedAsync(alpha);
+            foreach (string file in files.OrderBy(one => one == image))
+            {
+                _ = (await Qublk.ProgramAsync(
+                    new Dictionary<string, string>(StringComparer.Ordinal),
+                    "cp", "-a", Path.Combine(away, Path.GetFileName(file)), $"{away}/copy")).Done();
+                File.Move($"{away}/copy", file);
+            }
+
+            await SurvivesALossAsync(cluster, bytes);
+        });
+    }
+
+    private static async Task<byte[]> WriteAndDetachAsync(TestNode host)
+    {
+        await host.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 4 << 20 });
+        await TestCluster.UntilInSyncAsync(host, "db");
+        byte[] bytes = await host.FillAsync("db", 4, seed: 3);
+        await host.DoAsync("volume", "detach", "db");
+        return bytes;
+    }
+
+    private static Task UntilClosedAsync(TestNode asked) => TestCluster.UntilVolumeAsync(
+        asked, "db",
+        db => db.GetProperty("replicas").EnumerateArray()
+            .Any(one => $"{one.GetProperty("node")} {one.GetProperty("stage")}" == "beta closed"),
+        "has a closed replica on beta");
+
+    // With beta's replica in doubt, those of alpha and beta would not be enough for an attach.
+    private static async Task SurvivesALossAsync(TestCluster cluster, byte[] bytes)
+    {
+        TestNode alpha = cluster.Alpha;
+        await TestCluster.UntilVolumeAsync(
+            alpha, "db",
+            db => db.Member("attachment") is null && Stages(db).All(stage => stage == "open") &&
+                db.GetProperty("replicas").EnumerateArray().All(one => one.Member("problem") is null),
+            "has no replica in doubt");
+        string image = ImageOn(cluster.Beta, cluster.ImagesOf((await alpha.VolumeAsync("db"))!.Value));
+        await cluster.Gamma.KillAsync();
+        await DoWhenLedAsync(alpha, "volume", "attach", "db", "--node", "beta", "--nbd");
+        AdminRequests.AreSame(bytes, await cluster.Beta.BytesAsync("db"));
+        await alpha.DoAsync("volume", "detach", "db");
+        string written = Path.Combine(alpha.Run, "written");
+        await File.WriteAllBytesAsync(written, bytes);
+        Assert.Null(ImageFile.DifferenceOf(written, image));
+    }
+
+    private static string ImageOn(TestNode node, IEnumerable<string> images) =>
+        images.Single(one => one.StartsWith(Path.GetDirectoryName(node.Data)!, StringComparison.Ordinal));
+
     private static string[] Stages(JsonElement volume) =>
         [.. volume.GetProperty("replicas").EnumerateArray().Select(one => $"{one.GetProperty("stage")}")];
 
-    private static Task UntilCaughtUpAsync(TestNode asked) => TestCluster.UntilVolumeAsync(
-        asked, "db",
+    private static Task UntilCaughtUpAsync(TestNode asked, string volume) => TestCluster.UntilVolumeAsync(
+        asked, volume,
         db => db.Member("attachment") is null && db.Member("wantedQuorum") is null &&
             Stages(db).All(stage => stage == "open"),
         "has caught up, and is detached");

@@ -123,6 +123,8 @@ internal sealed class ProgressCheck : Check
             { IsChanging: true } => "change never ends",
             _ when volume.Replicas.Count > group.Length => "learner stays",
             _ when group.Any(one => !one.Disk.IsLost && !CopyCheck.IsSound(one)) => "replica stays behind",
+            _ when group.Any(one => one is { Disk.IsLost: false, IsInDoubt: true }) =>
+                "replica stays in doubt",
             _ when group.Any(one => one.Disk.IsLost && HasPlace(cluster, volume, one)) => "never rebuilt",
 
             // Without a place for the lost replica, neither its vote nor the wanted number can return.

@@ -236,7 +236,7 @@ internal sealed class Daemon : IClusterHost, IClusterNode
         Node = Host.Id, Nonce = Nonce, HasDevices = Host.HasDevices, IsPausing = isPausing,
         Level = Host.Level, Heard = Control.Heard(), Volumes = held, LogFault = Log.LogFault,
         Log = Log.Progress,
-        NvmePaths = Heartbeat.VolumesOf(Volumes.NvmePaths),
+        NvmePaths = Heartbeat.VolumesOf(Volumes.NvmePaths), Reopenings = Storage.Reopenings,
         BadDisks = [.. Storage.Disks.Where(disk => disk.State != DiskState.Ok).Select(disk => disk.Name)],
     };
 

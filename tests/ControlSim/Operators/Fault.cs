@@ -52,7 +52,16 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
             disk.Host.IsCutOff = isOn || disk.Host.IsLost) with { Delays = true },
         Switch("lossy network", (disk, isOn) => disk.Host.IsLossy = isOn) with { Delays = true },
         Switch("unknown outcomes", (disk, isOn) => disk.Host.Cluster.IsDoubtful = isOn),
-        Switch("pull disk", (disk, isOn) => disk.IsMounted = !isOn),
+        new("pull disk", disk =>
+        {
+            disk.IsMounted = false;
+            return () =>
+            {
+                disk.IsMounted = true;
+                disk.Reopen();
+            };
+        }),
+        new("reopen files", disk => disk.Reopen),
         Switch("hang disk", (disk, isOn) =>
             disk.HungSinceMs = isOn ? disk.HungSinceMs ?? WorldOf(disk).NowMs : null) with { Delays = true },
         Switch("fill disk", (disk, isOn) => disk.ForeignBytes =

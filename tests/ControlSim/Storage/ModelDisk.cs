@@ -116,6 +116,13 @@ internal sealed class ModelDisk(Host host, string name)
     /// <summary>Whether only one file has a block, so that it can be overwritten in place.</summary>
     public bool IsOwned(Block? block) => Blocks.Count(one => one == block) == 1;
 
+    /// <summary>Its replicas are opened after a fault of their files, and may have lost writes.</summary>
+    public void Reopen()
+    {
+        Replicas.ForEach(replica => replica.IsInDoubt = true);
+        Host.Daemon?.Storage.Reopenings += Replicas.Count;
+    }
+
     public ModelReplica? Find(ReplicaName replica) => Replicas.Find(one => one.Name == replica);
 
     public override string ToString() => $"{Host.Name}/{name}";
@@ -150,6 +157,9 @@ internal sealed class ModelReplica(ModelDisk disk, PeerReplicaRequest request)
 
     /// <summary>False while it knows that it lacks something.</summary>
     public bool IsWhole { get; set; } = request.IsFirst;
+
+    /// <summary>Whether it has been opened after a fault, and no writer has compared it since.</summary>
+    public bool IsInDoubt { get; set; }
 
     /// <summary>Whether a write has failed for lack of space, and there is still none.</summary>
     public bool IsStarved { get => field = field && disk.IsFull; set; }
@@ -198,7 +208,7 @@ internal sealed class ModelReplica(ModelDisk disk, PeerReplicaRequest request)
         {
             Name = Name, Image = Image, IsOpen = true, Damage = Damage, MissingRegions = IsWhole ? 0 : 1,
             Configuration = Configuration, Epoch = Position.Epoch, Applied = Position.Sequence,
-            AllocatedBytes = AllocatedBytes,
+            AllocatedBytes = AllocatedBytes, IsInDoubt = IsInDoubt ? true : null,
         };
     }
 

@@ -25,6 +25,8 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
     public IEnumerable<(SnapshotKey Key, uint Replica, bool IsDamaged)> Copies =>
         daemon.Store.Copies.Select(copy => (copy.Key, copy.Record.Replica.Replica, copy.IsDamaged));
 
+    public int Reopenings { get; set; }
+
     private Host Host => daemon.Host;
 
     private ClusterState State => daemon.Log.State;

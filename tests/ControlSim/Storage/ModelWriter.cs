@@ -258,6 +258,7 @@ internal sealed class ModelWriter(ModelAttachment attachment, ulong epoch)
         foreach (ModelReplica one in Stream)
         {
             (one.Position, one.Configuration, one.SizeBytes) = (Position, InForce.Number, InForce.SizeBytes);
+            one.IsInDoubt &= !one.IsWhole;
             _ = one.Epochs.Add(epoch);
         }
     }
