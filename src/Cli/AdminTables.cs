@@ -26,13 +26,7 @@ internal static class AdminTables
             return;
         }
 
-        output.Row("cluster", cluster.Cluster);
-        output.Row("this node", $"{cluster.Node}, version {cluster.Version}");
-        output.Row("metadata", $"revision {cluster.Revision}, " +
-            (cluster.Leader is { } leader ? $"led by {leader}"
-                : "no leader: volumes keep running, but changes need a majority of the voters"));
-        output.Row("overcommit", Overcommit(cluster.Overcommit));
-        output.Say("");
+        Heading(cluster, output);
         Nodes(cluster.Nodes, output);
         foreach (NodeView node in cluster.Nodes.Where(node => node.MaintenanceSince is not null))
         {
@@ -87,6 +81,43 @@ internal static class AdminTables
         BackupTables.Status(cluster.Volumes, cluster.Nodes, output);
         Jobs(cluster.Jobs, output);
     }
+
+    private static void Heading(ClusterView cluster, Output output)
+    {
+        if (cluster.Health is { } health)
+        {
+            Health(health, output);
+        }
+
+        output.Row("cluster", cluster.Cluster!);
+        output.Row("this node", $"{cluster.Node}, version {cluster.Version}");
+        output.Row("metadata", $"revision {cluster.Revision}, " +
+            (cluster.Leader is { } leader ? $"led by {leader}"
+                : "no leader: volumes keep running, but changes need a majority of the voters"));
+        output.Row("overcommit", Overcommit(cluster.Overcommit));
+        output.Say("");
+    }
+
+    private static void Health(HealthView health, Output output)
+    {
+        string word = health.Severity switch
+        {
+            Severity.Ok => "Healthy",
+            Severity.Critical => "Critical",
+            _ => "Warning",
+        };
+        output.Say($"{word}: {health.Text}");
+        Findings(
+            health.Problems.Select(
+                one => new Finding("", one.Severity, $"{one.Subject}: {one.Text}", one.Command, one.RunOn)),
+            output);
+        output.Say("");
+    }
+
+    /// <summary>volume a; volumes a and b; volumes a, b, c and 9 more.</summary>
+    public static string NamesOf(IEnumerable<string> volumes) =>
+        volumes.Distinct(StringComparer.Ordinal).ToArray() is var names && names is [var only]
+            ? $"volume {only}" : $"volumes {Phrase.Some(names, most: 3)}";
 
     private static bool HasSeveralVersions(ClusterView cluster) =>
         cluster.Nodes.Select(one => one.Version).OfType<string>().ToHashSet(StringComparer.Ordinal).Count > 1;
@@ -243,16 +274,18 @@ internal static class AdminTables
             output.Say($"volume {volume.Name} is {Filling(volume)}");
         }
 
-        foreach (VolumeView volume in volumes.Where(
-            one => one is { WantedQuorum: not null, Standing: VolumeStanding.Ready }))
+        foreach (VolumeView[] same in volumes
+            .Where(one => one is { WantedQuorum: not null, Standing: VolumeStanding.Ready })
+            .GroupBy(LoneNodeOf, (_, group) => group.ToArray(), StringComparer.Ordinal))
         {
-            output.Say($"volume {volume.Name} {Exclusion(volume)}");
+            output.Say($"{NamesOf(same.Select(one => one.Name))} {Exclusion(same[0], same.Length > 1)}");
         }
 
-        foreach (VolumeView volume in volumes.Where(one => one.IsScrubOverdue == true))
+        if (volumes.Where(one => one.IsScrubOverdue == true).Select(one => one.Name).ToArray()
+            is [var first, ..] overdue)
         {
-            output.Say($"the scheduled scrub of volume {volume.Name} is overdue; see " +
-                $"'qublk volume explain {volume.Name}'");
+            output.Say(
+                $"the scheduled scrub of {NamesOf(overdue)} is overdue; see 'qublk volume explain {first}'");
         }
     }
 
@@ -417,9 +450,12 @@ internal static class AdminTables
             $"repeat it, or give up: qublk volume delete {volume.Name}",
     };
 
-    private static string Exclusion(VolumeView volume) =>
-        (volume.Replicas.Where(one => one.Decides).ToArray() is [{ } lone]
-            ? $"depends on the disk of node {lone.Node} alone" : "has replicas that are excluded") +
+    private static string? LoneNodeOf(VolumeView volume) =>
+        volume.Replicas.Where(one => one.Decides).ToArray() is [{ } lone] ? lone.Node : null;
+
+    private static string Exclusion(VolumeView volume, bool isPlural = false) =>
+        (LoneNodeOf(volume) is { } node ? $"depend{(isPlural ? "" : "s")} on the disk of node {node} alone"
+            : $"{(isPlural ? "have" : "has")} replicas that are excluded") +
         $"; see 'qublk volume explain {volume.Name}'";
 
     private static string OwnerOf(string image, ClusterView cluster) =>

@@ -44,7 +44,9 @@ internal sealed class ClusterServices
         new PullWriter(cluster, time, ending).Map(rpcs);
         _services = new ServiceLoop(cluster);
         _services.Map(rpcs);
-        new ServiceOperations(cluster).Map(routes);
+        var services = new ServiceOperations(cluster);
+        services.Map(routes);
+        new TakeoverService(cluster, Operations.Attachments, services).Map(routes);
         rpcs.Map(PeerRemovalRequest.Rpc, new ReplicaRemover(cluster).RemoveAsync);
     }
 

@@ -308,6 +308,8 @@ async function loseDelta() {
     api.POST("/v1/volumes", { body: { name: "pair", sizeBytes: MiB, nodes: [alpha.name, delta.name] } }));
   process.kill(delta.processId, "SIGKILL");
   await ok(() => api.GET("/v1/nodes/{name}", of(delta.name)), (node) => !node.isReachable);
+  const taken = await ok(() => api.POST("/v1/nodes/{name}/takeover", { ...of(delta.name), body: {} }));
+  assert.deepEqual(taken.volumes, []);
   const { volume } = await ok(() =>
     api.POST("/v1/volumes/{name}/accept-loss", { ...pair, body: { keep: [alpha.name], off: [delta.name] } }));
   assert.equal(volume.writeQuorum, 1);

@@ -170,7 +170,11 @@ public sealed class RepeatTests
         TestNode alpha = cluster.Alpha;
         (await alpha.TypeAsync("volume delete web --yes")).Done();
         (await alpha.TypeAsync("volume create pair --size 4M --node alpha --node delta")).Done();
+        (await alpha.TypeAsync("volume create app --size 4M --node alpha --node beta --node delta")).Done();
+        (await alpha.TypeAsync("volume attach app --node delta --nbd")).Done();
         await cluster.Nodes[3].KillAsync();
+        await RepeatAsync(alpha, cluster.Beta, "node takeover delta --yes");
+        (await alpha.TypeAsync("volume replace-replica app 3 --node gamma")).Done();
         (await alpha.TypeAsync("volume set pair --failover auto --wait --timeout 1s"))
             .Refused(TimedOut, "on node delta is not in sync yet");
         await RepeatAsync(alpha, null, "volume accept-loss pair --keep alpha --is-off delta --yes");

@@ -49,35 +49,37 @@ internal static class BackupTables
         Warnings(volumes, nodes, output);
     }
 
-    /// <summary>A line for each schedule that does not give what it promises.</summary>
-    public static void Warnings(IEnumerable<VolumeView> volumes, IReadOnlyList<NodeView> nodes, Output output)
+    /// <summary>A line for each reason why schedules do not give what they promise.</summary>
+    public static void Warnings(
+        IReadOnlyList<VolumeView> volumes, IReadOnlyList<NodeView> nodes, Output output)
     {
-        foreach (VolumeView volume in volumes)
+        foreach (string notice in ScheduleNotice.Of(volumes, nodes))
         {
-            foreach (string notice in ScheduleNotice.Of(volume, nodes))
+            output.Say(notice);
+        }
+
+        var all = volumes.SelectMany(ResultsOf, (volume, one) => (volume.Name, one.Results)).ToArray();
+        void SayOnce(
+            Func<ScheduledBackupsView, string?> problem,
+            Func<string, (string Name, ScheduledBackupsView Results), string> line)
+        {
+            foreach (var same in all.GroupBy(one => (one.Results.Schedule, Problem: problem(one.Results)))
+                .Where(group => group.Key.Problem is not null))
             {
-                output.Say(notice);
-            }
-
-            foreach ((ScheduledBackupsView one, _) in ResultsOf(volume))
-            {
-                string what = volume.Name + (one.Schedule is { } name ? $" from schedule {name}" : "");
-                if (one.LastFailure is { } failure)
-                {
-                    output.Say($"the last backup of {what} failed at {failure.At:u}: {failure.Problem}");
-                }
-
-                if (one.LastTrialRestore is { Problem: { } problem } trial)
-                {
-                    output.Say($"the last trial restore of {what} failed at {trial.At:u}: {problem}");
-                }
-
-                if (one.IsOverdue)
-                {
-                    output.Say($"the backup of {what} is overdue; see 'qublk volume explain {volume.Name}'");
-                }
+                string what = Phrase.Some([.. same.Select(one => one.Name)], most: 3) +
+                    (same.Key.Schedule is { } name ? $" from schedule {name}" : "");
+                output.Say(line(what, same.First()));
             }
         }
+
+        SayOnce(one => one.LastFailure?.Problem, (what, first) =>
+            $"the last backup of {what} failed at {first.Results.LastFailure!.At:u}: " +
+            first.Results.LastFailure.Problem);
+        SayOnce(one => one.LastTrialRestore?.Problem, (what, first) =>
+            $"the last trial restore of {what} failed at {first.Results.LastTrialRestore!.At:u}: " +
+            first.Results.LastTrialRestore.Problem);
+        SayOnce(one => one.IsOverdue ? "overdue" : null, (what, first) =>
+            $"the backup of {what} is overdue; see 'qublk volume explain {first.Name}'");
     }
 
     public static string Describe(BackupOutcome outcome) =>

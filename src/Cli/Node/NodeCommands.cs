@@ -17,7 +17,7 @@ internal sealed class NodeCommands(CompletionNames names)
         var node = new Command("node", "Create or join a cluster, and manage its nodes")
         {
             joins.Init(), joins.Join(), List(), Show(), Set(), Cordon(), Uncordon(), Drain(), Balance(),
-            MaintainCommand.Build(Name()), Clean(), Remove(), Rotate(),
+            MaintainCommand.Build(Name()), TakeoverCommand.Build(Name(), names), Clean(), Remove(), Rotate(),
         };
         return node.AsksDaemon();
     }

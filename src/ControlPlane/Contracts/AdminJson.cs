@@ -55,6 +55,8 @@ internal sealed class WordConverter<T>()
 [JsonSerializable(typeof(UpgradeView))]
 [JsonSerializable(typeof(LossRequest))]
 [JsonSerializable(typeof(LossView))]
+[JsonSerializable(typeof(TakeoverRequest))]
+[JsonSerializable(typeof(TakeoverView))]
 [JsonSerializable(typeof(ResolutionRequest))]
 [JsonSerializable(typeof(ResolutionView))]
 [JsonSerializable(typeof(ClusterChange))]

@@ -31,6 +31,9 @@ internal sealed record ClusterView
     /// <summary>The multiple of free space that may be promised to volumes; 1 for no overcommit.</summary>
     public double Overcommit { get; set; } = 1;
 
+    /// <summary>What is wrong with it now; absent from release 0.5, and without a cluster.</summary>
+    public HealthView? Health { get; init; }
+
     /// <summary>Its nodes.</summary>
     public required IReadOnlyList<NodeView> Nodes { get; init; }
 

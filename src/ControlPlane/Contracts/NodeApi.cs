@@ -51,6 +51,12 @@ internal static class NodeApi
     public static Endpoint<Nothing, NodeView> EndMaintenance { get; } =
         new($"POST /v1/nodes/{NodeName}/end-maintenance") { Role = AccessRole.Operate };
 
+    /// <summary>Give the volumes and services of a node that does not answer to other nodes</summary>
+    /// <remarks>Volumes of Kubernetes and Proxmox VE are left to them.</remarks>
+    /// <value>The outcome for each; some may have failed</value>
+    public static Endpoint<TakeoverRequest, TakeoverView> TakeOverNode { get; } =
+        new($"POST /v1/nodes/{NodeName}/takeover", TakeoverRequest.Checked) { Role = AccessRole.Operate };
+
     /// <summary>What to restart in which order, and whether it is safe now</summary>
     /// <value>The plan</value>
     public static Endpoint<Nothing, UpgradeView> PlanUpgrade { get; } = new($"GET /v1/upgrade");

@@ -240,7 +240,8 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
         if (lacksPath || _watch.IsSilent(attachment.Node, moment.NowMs))
         {
-            return FailOver(moment, volume, lacksPath ? "out of the NVMe host's reach" : "silent", notes);
+            string trouble = lacksPath ? "out of the NVMe host's reach" : FailoverRules.Silent;
+            return FailOver(moment, volume, trouble, notes);
         }
 
         if (isStuck)
@@ -365,7 +366,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         string reason = $"{cause}; node {to.Name} takes over";
         Tell(volume.Name, new ControlNote(EventKinds.Failover, volume.Name, reason), notes);
         return new TakeOverAction(
-            volume.Name, reason, Hosts.CommandFor(moment, volume, to, $"node {host} was {trouble}"))
+            volume.Name, reason, Hosts.CommandFor(moment, volume, to, FailoverRules.ReasonOf(host, trouble)))
         {
             HeardMs = _watch.HeardMs(attachment.Node),
         };

@@ -78,7 +78,7 @@ internal sealed class ServicePlacement(
 
         return new(
             Note(EventKinds.Failover, $"{cause}; node {to!.Name} takes over"),
-            Place(to, $"node {HostName} was silent", isInOrder: false));
+            Place(to, FailoverRules.ReasonOf(HostName, FailoverRules.Silent), isInOrder: false));
     }
 
     private ServiceDecision Evict(string failure)

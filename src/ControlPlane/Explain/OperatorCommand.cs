@@ -28,6 +28,8 @@ internal static class OperatorCommand
 
     public static Advice Journal(string node) => new("journalctl -u qublk", node);
 
+    public static Advice TakeOverNode(string node) => new($"qublk node takeover {node}");
+
     public static Advice ShowNode(string node) => new($"qublk node show {node}");
 
     public static Advice AddDisk(DiskView disk) => new($"qublk disk add {Quote(disk.Path!)}", disk.Node);

@@ -53,6 +53,17 @@ internal static class FailoverRules
     private static readonly Backoff s_backoff =
         new(TimeSpan.FromMilliseconds(ShortestPauseMs), TimeSpan.FromMilliseconds(LongestPauseMs));
 
+    /// <summary>The trouble of a host that no voter hears.</summary>
+    public const string Silent = "silent";
+
+    /// <summary>What an attachment records of the failover that has made it.</summary>
+    public static string ReasonOf(string host, string trouble) => $"node {host} was {trouble}";
+
+    /// <summary>Whether the cluster leaves a volume on a node when that is silent.</summary>
+    public static bool WaitsForOperator(VolumeRecord volume, uint node) =>
+        volume is { Failover: FailoverPolicy.Manual, Attachment: { IsTemporary: false } attachment } &&
+        attachment.Node == node && !DrillVolume.Is(volume);
+
     /// <summary>Why a volume may not fail over automatically now; null if it may.</summary>
     /// <param name="nowMs">Unix time in milliseconds.</param>
     public static string? ProblemOf(VolumeRecord volume, long nowMs)

@@ -24,6 +24,7 @@ internal sealed class ClusterOperations
         Nodes = new NodeService(host, Cluster, Orphans, events, time);
         Volumes = new VolumeService(Cluster, Jobs, events, time);
         Changes = new VolumeChangeService(Cluster, events, time);
+        Attachments = new AttachmentService(Cluster, events);
     }
 
     /// <summary>Reads the cluster, and sends it commands.</summary>
@@ -41,13 +42,15 @@ internal sealed class ClusterOperations
 
     public VolumeChangeService Changes { get; }
 
+    public AttachmentService Attachments { get; }
+
     public void Map(AdminRoutes routes)
     {
         Status.Map(routes);
         Nodes.Map(routes);
         new AuthorityService(Cluster, Nodes, _events).Map(routes);
         Volumes.Map(routes);
-        new AttachmentService(Cluster, _events).Map(routes);
+        Attachments.Map(routes);
         Changes.Map(routes);
         new UpgradeService(Cluster, Status, Jobs, _time).Map(routes);
     }

@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Hosting;
@@ -32,10 +33,12 @@ internal sealed class ClusterService(
             };
         }
 
-        return ViewOf(await cluster.LookAsync(cancellationToken));
+        ObservedCluster observed = await cluster.LookAsync(cancellationToken);
+        ClusterView view = ViewOf(observed);
+        return view with { Health = new ClusterHealth(view, observed.Explain(view), observed.Now).View() };
     }
 
-    /// <summary>The cluster's status at one moment.</summary>
+    /// <summary>The cluster's status at one moment, without the verdict.</summary>
     public ClusterView ViewOf(ObservedCluster observed) => new()
     {
         Cluster = observed.State.Cluster,

@@ -93,6 +93,8 @@ internal sealed class ObservedCluster
     /// <summary>The cluster's metadata.</summary>
     public ClusterState State => _known.State;
 
+    public DateTimeOffset Now => _known.Now;
+
     /// <summary>Name of the metadata leader; null while there is none.</summary>
     public string? Leader => State.Nodes.FirstOrDefault(node => node.Address == _known.Leader)?.Name;
 
@@ -139,6 +141,31 @@ internal sealed class ObservedCluster
         .Where(link => volume.Replicas.Select(replica => replica.Node).Append(volume.Attachment?.Node ?? 0)
             .Any(node => link == NodeLink.Of(Self?.Id ?? 0, node)))
         .Select(link => $"{link.TitleIn(State)} is broken").FirstOrDefault();
+
+    /// <summary>Whether a node does not answer, and the leader reports that no voter hears it.</summary>
+    public bool IsSilent(NodeRecord node) => ReportOf(node.Id) is null && _answers.Reports.Values.Any(
+        report => report.Control?.Any(one => one.Kind == EventKinds.NodeSilent && one.Subject == node.Name)
+            == true);
+
+    /// <summary>What the controller would do; from reports, not heartbeats, so any node can tell.</summary>
+    public FailoverForecast ForecastWithout(uint lost, ClusterState state, ControlOptions options)
+    {
+        uint[] voters = [.. Nodes.Where(node => node.IsVoter).Select(node => node.Id)];
+        var moment = new ControlMoment(state, voters, Leads: true, 0, _known.Now.ToUnixTimeMilliseconds())
+        {
+            BrokenLinks = BrokenLinks, Laggards = Laggards,
+        };
+        LiveNode[] live =
+            [.. Nodes.Select(node => ReportOf(node.Id)).OfType<NodeReport>().Select(LiveNode.Of)];
+        return FailoverForecast.Of(moment, live, options, lost);
+    }
+
+    /// <summary>Explains the volumes of a view of this moment.</summary>
+    public ExplainedVolume[] Explain(ClusterView view) =>
+    [
+        .. State.Volumes.Zip(view.Volumes, (record, one) =>
+            new ExplainedVolume(one, VolumeExplainer.Explain(FactsOf(record, one)))),
+    ];
 
     public VolumeSituation[] Situations() =>
         [.. State.Volumes.Select(volume => new VolumeSituation(FactsOf(volume)))];

@@ -1,6 +1,5 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
-using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
@@ -24,19 +23,9 @@ internal sealed class UpgradeService(
         (ClusterState state, string? leader) = await cluster.NewestAsync(cancellationToken);
         ObservedCluster now = await cluster.ObserveAsync(
             state, leader, _ => true, QueryTimeout.Long, cancellationToken);
-
-        // From reports, not from the leader's heartbeats, so that the plan needs no leader.
-        LiveNode[] live =
-            [.. now.Nodes.Select(node => now.ReportOf(node.Id)).OfType<NodeReport>().Select(LiveNode.Of)];
-        var moment = new ControlMoment(
-            now.CurrentState, [.. now.Nodes.Where(node => node.IsVoter).Select(node => node.Id)], Leads: true,
-            0, time.GetUtcNow().ToUnixTimeMilliseconds())
-        {
-            BrokenLinks = now.BrokenLinks, Laggards = now.Laggards,
-        };
         WhatIfView losses = NodeLossForecast.Of(
-            now, without: null, lost =>
-                FailoverForecast.Of(moment, live, cluster.Node.Control.Options, lost));
+            now, without: null,
+            lost => now.ForecastWithout(lost, now.CurrentState, cluster.Node.Control.Options));
 
         // A replaced node has no daemon any more.
         ClusterView view = status.ViewOf(now) with

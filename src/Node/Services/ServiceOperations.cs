@@ -83,6 +83,10 @@ internal sealed class ServiceOperations(ClusterAccess cluster)
             now => now is not null && (to is null ? now != host : now == to.Id), ended);
     }
 
+    /// <summary>Returns when the service has left a silent node, also if it is paused.</summary>
+    public Task TakeOverAsync(string name, uint from, uint to, CancellationToken ended) =>
+        DepartAsync(name, new() { Node = to }, host => host != from, ended);
+
     private Task StopAsync(string name, bool isForced, CancellationToken ended) =>
         DepartAsync(name, new() { Stops = true, IsForced = isForced }, host => host is null, ended);
 

@@ -23,6 +23,7 @@ internal sealed record JudgeVerb(
         new("delete", 2, 3, step => step.View is not null, step => RecreateAsync(step, null)),
         new("attach", 6, 1, step => step.IsKept && !step.IsServed, step => AttachAsync(step)),
         new("takeover", 2, 1, step => step.IsServed, step => AttachAsync(step, "--takeover", "--yes")),
+        new("node takeover", 2, 1, step => step.IsServed, TakeOverNodeAsync),
         new("move", 2, 2, step => step.IsServed,
             step => step.StoppedAsync("volume", "move", step.Name, step.Other.Name)),
         new("share", 2, 3, step => step.IsServed, MigrateAsync),
@@ -130,6 +131,18 @@ internal sealed record JudgeVerb(
 
     private static Task<bool> AttachAsync(Step step, params string[] options) =>
         step.ChangeAsync(["volume", "attach", step.Name, "--node", step.Other.Name, .. options, "--nbd"]);
+
+    // Without faults the host answers, and the refusal is the success.
+    private static async Task<bool> TakeOverNodeAsync(Step step)
+    {
+        string host = step.View!.Attachment!.Node;
+        if (!step.Cluster.IsCalm)
+        {
+            return await step.ChangeAsync("node", "takeover", host, "--yes");
+        }
+
+        return (await step.RunAsync("node", "takeover", host, "--yes")).Code == (int)ExitCode.Busy;
+    }
 
     private static async Task<bool> MigrateAsync(Step step)
     {

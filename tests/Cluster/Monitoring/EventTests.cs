@@ -15,7 +15,8 @@ public sealed class EventTests
     {
         await using TestWebhook webhook = await TestWebhook.StartAsync();
         await using TestCluster cluster = await TestCluster.StartAsync(strangers: 1, set: node =>
-            node.Settings["notify"] = $"{webhook.Url}/hang,{webhook.Url}/events");
+            (node.Settings["notify"], node.Settings["notify_severity"]) =
+                ($"{webhook.Url}/hang,{webhook.Url}/events", "note"));
         (TestNode alpha, TestNode beta, TestNode gamma) = (cluster.Alpha, cluster.Beta, cluster.Gamma);
         string followed = Path.Combine(alpha.Run, "followed");
         using Process follower = Process.Start("/bin/sh",
@@ -50,7 +51,6 @@ public sealed class EventTests
                 await webhook.UntilAsync("daemon-died", "alpha");
                 await webhook.UntilAsync("host-back", "db");
                 Assert.Equal("quorum-lost", webhook.Of("quorum-restored", "db")[0]["ends"]);
-                Assert.Empty(webhook.Of("attached", "db"));
                 await CompareAsync(cluster, followed);
                 await alpha.TerminateAsync();
                 await beta.DoAsync("drill", "verify", Path.Combine(alpha.Data, "audit"));

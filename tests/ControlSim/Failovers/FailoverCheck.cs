@@ -8,6 +8,8 @@ namespace Ublk.ControlSim;
 /// </summary>
 internal sealed class FailoverCheck : Check
 {
+    public const string TakenByOperator = "takeover of a node";
+
     private const int LookMs = 100, WindowMs = 4000;
 
     // A shorter absence is one lost heartbeat, or the restart of a daemon.
@@ -23,6 +25,7 @@ internal sealed class FailoverCheck : Check
     private readonly World _world;
     private readonly Dictionary<Host, Queue<long>> _awayAtMs = [];
     private readonly Dictionary<Host, long> _upAtMs = [];
+    private readonly Dictionary<Host, long> _lastAwayMs = [];
     private readonly Dictionary<Host, (long AtMs, Daemon[] Told)> _stops = [];
     private readonly Dictionary<ClusterCommand, AttachmentRecord> _meant =
         new(ReferenceEqualityComparer.Instance);
@@ -35,7 +38,7 @@ internal sealed class FailoverCheck : Check
     }
 
     /// <summary>What some histories must reach.</summary>
-    public static string[] Paths { get; } = [WithoutQuorum, Released];
+    public static string[] Paths { get; } = [WithoutQuorum, Released, TakenByOperator];
 
     /// <summary>Whether the cluster must take a volume from its lost host without an operator.</summary>
     public static bool IsDue(Cluster cluster, VolumeRecord volume) =>
@@ -57,6 +60,10 @@ internal sealed class FailoverCheck : Check
     /// </summary>
     public static bool IsPauseShort(World world, VolumeRecord volume) => volume.Failovers is not { } past ||
         (past.Count < 4 && past.LastMs <= world.Time.GetUtcNow().ToUnixTimeMilliseconds());
+
+    /// <summary>Whether most voters have missed a host after some time, or shortly before it.</summary>
+    public bool WasAway(Host host, long sinceMs) =>
+        _lastAwayMs.TryGetValue(host, out long atMs) && atMs > sinceMs - WindowMs;
 
     /// <summary>A daemon has ended its loops, and so has announced its stop.</summary>
     public void OnStopped(Daemon daemon, long beganMs)
@@ -149,6 +156,7 @@ internal sealed class FailoverCheck : Check
             if (!IsHeard(host))
             {
                 away.Enqueue(_world.NowMs);
+                _lastAwayMs[host] = _world.NowMs;
             }
 
             if (away.TryPeek(out long firstMs) && _world.NowMs - firstMs > WindowMs)

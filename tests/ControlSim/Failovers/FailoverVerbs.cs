@@ -11,6 +11,7 @@ internal static class FailoverVerbs
         new("each host dies in turn", 2, FlapAsync),
         new("the heir is unfit", 3, SpoilHeirAsync),
         new("the operator is faster", 3, OvertakeAsync),
+        new("node takeover", 3, TakeOverNodeAsync),
         new("the leader does not hear the host", 1, step => StrikeHostAsync(step, Fault.Link, 6000)),
         new("set failover", 1, step =>
             VolumeVerbs.SetAsync(step, new() { Failover = (FailoverPolicy)step.Random.Next(3) })),
@@ -76,6 +77,36 @@ internal static class FailoverVerbs
             : step.CallAsync(NodeApi.CordonNode.For(heir.Name));
         await step.World.Time.DelayAsync(step.Random.Next(3000));
         await Task.WhenAll(spoiled, Fault.Kill.RunCountedAsync(host.Disks[0], 8000));
+    }
+
+    // The host is dead, or one node does not reach it, or it is well.
+    private static async Task TakeOverNodeAsync(Step step)
+    {
+        Host host = HostOf(step);
+        Task fault = step.Random.Pick([Fault.Kill, Fault.Kill, Fault.Kill, Fault.Link, Fault.SlowLog])
+            .RunCountedAsync(host.Disks[0], 12_000);
+        await step.World.Time.DelayAsync(step.Random.Next(1, 4000));
+        await Task.WhenAll(fault, JudgeTakeoverAsync(step, host));
+    }
+
+    private static async Task JudgeTakeoverAsync(Step step, Host host)
+    {
+        (string name, long beganMs) = (step.State.Node(host.Id)!.Name, step.World.NowMs);
+        TakeoverView done = await step.CallAsync(NodeApi.TakeOverNode.For(name), new());
+        foreach (TakeoverPart part in done.Volumes.Where(one => one.To is not null))
+        {
+            _ = step.World.Reached.Add(FailoverCheck.TakenByOperator);
+            if (!step.States.Any(state => state.Volume(part.Name)?.Attachment is { IsTemporary: false } now &&
+                state.Node(now.Node)?.Name == part.To))
+            {
+                step.World.Fail("not taken over", $"{part.Name} has not gone to {part.To}");
+            }
+
+            if (!step.World.Check<FailoverCheck>().WasAway(host, beganMs))
+            {
+                step.World.Fail("taken from a live host", $"{name} has lost {part.Name} to an operator");
+            }
+        }
     }
 
     // The operator's command and the leader's decision are on their way at once.

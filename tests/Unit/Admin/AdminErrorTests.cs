@@ -39,6 +39,7 @@ public sealed class AdminErrorTests
         ["POST /v1/volumes/web/resolve"] = """{"resumes":true,"isPlan":true}""",
         ["POST /v1/nodes/a/address"] = """{"address":"a","dataAddress":"b"}""",
         ["POST /v1/nodes/a/maintain"] = """{"isForced":true}""",
+        ["POST /v1/nodes/a/takeover"] = """{"to":"b","isPlan":true}""",
         ["POST /v1/nodes/a/clean"] = """{"isForced":true}""",
         ["POST /v1/nodes/a/audit"] = """{"afterSeq":1,"since":"2026-01-01T00:00:00Z"}""",
         ["POST /v1/drills"] = """

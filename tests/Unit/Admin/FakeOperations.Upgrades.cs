@@ -14,6 +14,8 @@ internal sealed partial class FakeOperations
         routes.Map(NodeApi.PlanUpgrade, call => DoAsync("plan upgrade", Upgrade(), call));
         routes.Map(NodeApi.MaintainNode,
             (call, request) => DoAsync($"maintain {call.Node} {request.IsForced}", NextJob(), call));
+        routes.Map(NodeApi.TakeOverNode, (call, request) =>
+            DoAsync($"take over {call.Node} {request.To}", new TakeoverView(call.Node, [], []), call));
         routes.Map(
             NodeApi.EndMaintenance, call => DoAsync($"end maintenance {call.Node}", Cluster.Nodes[0], call));
     }

@@ -141,7 +141,8 @@ public sealed class NotificationSenderTests : IDisposable, IReceiver
             Task running = Task.Run(() => new NotificationSender(
                 "it", this, new PositionFile(Positions, new Uri("/receiver")),
                 new NotificationContext(
-                    "c", "a", EventSeverity.Warning, audit, events, NullLogger.Instance, _time))
+                    "c", "a", EventSeverity.Warning, audit, events, NullLogger.Instance, _time,
+                    _ => throw new InvalidOperationException("no event of these tests depends on a node")))
                 .RunAsync(ending.Token));
             await Wait.UntilAsync(until);
             await ending.CancelAsync();

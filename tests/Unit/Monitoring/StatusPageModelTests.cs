@@ -21,25 +21,34 @@ public sealed class StatusPageModelTests
     public void AHealthyClusterHasNoProblemAndKnowsItsSpace()
     {
         ClusterPage page = ModelOf(new LargeCluster(3, 5, hasTrouble: false)).Select("", 0);
-        Assert.Empty(page.Problems);
+        Assert.Empty(page.Cluster!.Health!.Problems);
         Assert.Equal(
-            (0, 60 * Gibibyte, 30 * Gibibyte, 0),
-            (page.Troubled, page.SizeBytes, page.UsedBytes, page.Unmeasured));
+            ("ok", 60 * Gibibyte, 30 * Gibibyte, 0),
+            (page.Cluster.Health.Severity, page.SizeBytes, page.UsedBytes, page.Unmeasured));
     }
 
     [Fact]
     public void AnOutageComesFirstAndEachProblemFindsItsVolumes()
     {
         StatusPageModel model = ModelOf(new LargeCluster(40, 20));
-        ClusterPage page = model.Select("", 0);
-        Assert.Equal(1, page.Critical);
+        HealthView health = model.Select("", 0).Cluster!.Health!;
+        Assert.Equal(("critical", "1 volume needs attention now"), (health.Severity, health.Text));
         Assert.Equal(
-            new ProblemGroup(
-                new("critical", "the host does not answer; another node can take over", "takeover-possible"),
-                1, "vol-0016"),
-            page.Problems[0]);
-        Assert.All(page.Problems,
-            group => Assert.Equal(group.Count, model.Select(group.Problem.Filter, 0).Matching));
+            [
+                new("critical", $"node {LargeCluster.DeadNode}",
+                    "no answer; other nodes can take over 1 volume")
+                {
+                    Command = $"qublk node takeover {LargeCluster.DeadNode}",
+                },
+                new("critical", "volume vol-0016", "the host does not answer; another node can take over")
+                {
+                    Filter = "takeover-possible",
+                },
+            ],
+            health.Problems.Take(2));
+        Assert.All(health.Problems.Where(one => one.Filter is not null), one => Assert.StartsWith(
+            model.Select(one.Filter!, 0).Matching is > 1 and int count ? $"{count} volumes" : "volume ",
+            one.Subject));
     }
 
     [Fact]
@@ -47,7 +56,7 @@ public sealed class StatusPageModelTests
     {
         ClusterPage page = s_model.Select("backup:failed", 5);
         Assert.Equal("vol-0002", Assert.Single(page.Volumes).Volume.Name);
-        Assert.Equal("the last backup failed", Assert.Single(page.Problems).Problem.Summary);
+        Assert.Equal("the last backup failed", Assert.Single(page.Cluster!.Health!.Problems).Text);
         Assert.Equal((10, 1, 1), (page.Backups!["good"], page.Backups["failed"], page.Backups["none"]));
     }
 

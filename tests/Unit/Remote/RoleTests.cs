@@ -38,6 +38,7 @@ public sealed class RoleTests
         "POST /v1/volumes/{name}/attach", "POST /v1/volumes/{name}/detach", "POST /v1/volumes/{name}/move",
         "POST /v1/volumes/{name}/share", "POST /v1/volumes/{name}/unshare", "POST /v1/volumes/{name}/scrub",
         "POST /v1/nodes/{name}/maintain", "POST /v1/nodes/{name}/end-maintenance",
+        "POST /v1/nodes/{name}/takeover",
         "POST /v1/drills", "POST /v1/drills/stop", "POST /v1/drills/clean", "POST /v1/drills/{drill}/probes",
         "POST /v1/services/{service}/move", "POST /v1/services/{service}/stop",
         "POST /v1/services/{service}/start", "POST /v1/services/{service}/pause",

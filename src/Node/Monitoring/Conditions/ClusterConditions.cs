@@ -29,7 +29,7 @@ internal static class ClusterConditions
                 yield return new ConditionObservation(
                     condition, false, $"volume {volume.Name} is on node {host.Name}, which answers");
             }
-            else if (volume is { Failover: FailoverPolicy.Manual, Attachment.IsTemporary: false } &&
+            else if (FailoverRules.WaitsForOperator(volume, host.Id) &&
                 silent.Contains(host.Name, StringComparer.Ordinal))
             {
                 yield return new ConditionObservation(condition, true,

@@ -49,11 +49,20 @@ internal sealed record Notice
         {
             // A node that replaces another has its name, and counts from 1 again.
             Id = $"{record.Node}-{record.Seq}-{record.DaemonNonce:x16}",
-            Text = $"[{(ends is null ? severity : "resolved")}] node {record.Node}: {message}",
+            Text = LineOf(ends is null ? severity : "resolved", record.Node, message),
             Severity = severity, Kind = record.Kind, Ends = ends, Subject = record.Subject, Message = message,
             At = record.At, Node = record.Node, Seq = record.Seq, Cluster = cluster,
         };
     }
+
+    /// <summary>The same trouble with more words, and perhaps another severity.</summary>
+    public Notice With(EventSeverity severity, string more) => this with
+    {
+        Severity = ValueWords.Of(severity), Message = Message + more,
+        Text = LineOf(ValueWords.Of(severity), Node, Message + more),
+    };
+
+    private static string LineOf(string tag, string node, string text) => $"[{tag}] node {node}: {text}";
 
     /// <summary>One line of JSON, with its line break.</summary>
     public byte[] ToJson() => [.. JsonSerializer.SerializeToUtf8Bytes(this, s_line.Notice), (byte)'\n'];

@@ -11,7 +11,7 @@ namespace Ublk.Node.Monitoring.Notify;
 /// <param name="Cluster">The ID of its cluster.</param>
 internal sealed record NotificationContext(
     string Cluster, string Node, EventSeverity Least, AuditLog Audit, RecentEvents Events, ILogger Log,
-    TimeProvider Time)
+    TimeProvider Time, Func<CancellationToken, Task<Outages>> LookAsync)
 {
     /// <summary>The pause after a first failure. It doubles, up to 60 times as long.</summary>
     public TimeSpan FirstPause { get; init; } = TimeSpan.FromSeconds(1);
@@ -26,7 +26,12 @@ internal sealed class NotificationSender(
 {
     private const int LongestPauses = 60;
 
+    private static readonly TimeSpan s_watchPause = TimeSpan.FromSeconds(30);
+
     private readonly RepeatRules _repeats = new();
+    private readonly OutageRules _outages = new(services.Node, services.Least);
+    private readonly OutageQuery _query = new(services.LookAsync, services.Time);
+    private long _watchedAt = services.Time.GetTimestamp();
     private bool _isFailing;
     private bool _isSkipping;
     private bool _isUnstored;
@@ -44,11 +49,16 @@ internal sealed class NotificationSender(
         {
             Task grown = services.Audit.Grown;
             AuditPage page = await RetryAsync(() => services.Audit.Read(new AuditRequest(_done)), ending);
-            foreach (AuditRecord record in page.Records.Where(
-                one => EventKinds.Named(one.Kind).Reaches(services.Least) && _repeats.IsNews(one)))
+            foreach (AuditRecord record in page.Records.Where(_repeats.IsNews))
             {
-                await DeliverAsync(Notice.Of(services.Cluster, record), ending);
-                Store(record.Seq);
+                Outages? outages = _outages.NeedsOutages(EventKinds.Named(record.Kind))
+                    ? await _query.AfterAsync(record.At, ending) : null;
+                if (_outages.Judge(Notice.Of(services.Cluster, record), outages, services.Time.GetUtcNow())
+                    is { } notice)
+                {
+                    await DeliverAsync(notice, ending);
+                    Store(record.Seq);
+                }
             }
 
             if (page.Records is [.., { } last] && last.Seq > _done)
@@ -58,9 +68,31 @@ internal sealed class NotificationSender(
 
             if (!page.HasMore)
             {
-                await grown.WaitAsync(ending);
+                await IdleAsync(grown, ending);
             }
         }
+    }
+
+    private async Task IdleAsync(Task grown, CancellationToken ending)
+    {
+        if (!_outages.IsWatching)
+        {
+            await grown.WaitAsync(ending);
+            return;
+        }
+
+        if (services.Time.GetElapsedTime(_watchedAt) >= s_watchPause)
+        {
+            _watchedAt = services.Time.GetTimestamp();
+            Outages outages = await services.LookAsync(ending);
+            foreach (Notice notice in _outages.Outlasting(outages, services.Time.GetUtcNow()))
+            {
+                await DeliverAsync(notice, ending);
+            }
+        }
+
+        await grown.WaitAtMostAsync(s_watchPause, services.Time, ending);
+        ending.ThrowIfCancellationRequested();
     }
 
     private async Task DeliverAsync(Notice notice, CancellationToken ending)

@@ -16,7 +16,8 @@ internal static class Notifier
         (RunningNode node, NodeContext context) = (services.Host.Required, services.Context);
         var shared = new NotificationContext(
             node.Identity.Cluster, node.Identity.Name, services.Settings.NotifySeverity, context.Audit,
-            context.Events, context.Logs.CreateLogger("qublk"), context.Time);
+            context.Events, context.Logs.CreateLogger("qublk"), context.Time,
+            token => OutageQuery.LookAsync(services.Operations.Cluster, token));
         string directory = Path.Combine(node.Directory.Root, "notify");
         Route[] routes =
         [

@@ -14,33 +14,28 @@ internal sealed class StatusPageModel
     private const int ShownSnapshots = 10;
 
     private readonly ObservedCluster _observed;
-    private readonly Dictionary<string, VolumeRecord> _records = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, VolumeRecord> _records;
     private readonly VolumeRow[] _rows;
     private readonly ClusterPage _common;
 
     public StatusPageModel(ObservedCluster observed, ClusterView view)
     {
         _observed = observed;
-        List<VolumeRow> rows = [];
-        foreach ((VolumeRecord record, VolumeView volume) in observed.State.Volumes.Zip(view.Volumes))
-        {
-            _records[volume.Name] = record;
-            rows.Add(new VolumeRow(volume, VolumeExplainer.Explain(observed.FactsOf(record, volume))));
-        }
-
-        _rows = [.. rows.OrderBy(row => row.Rank())];
+        _records = view.Volumes.Zip(observed.State.Volumes)
+            .ToDictionary(one => one.First.Name, one => one.Second, StringComparer.Ordinal);
+        ExplainedVolume[] volumes = observed.Explain(view);
+        _rows = [.. volumes.Select(one => new VolumeRow(one)).OrderBy(row => row.Rank())];
         _common = new ClusterPage
         {
             Cluster = view with
             {
                 Volumes = [], Jobs = [.. view.Jobs.Where(job => job.Stage == JobStage.Running)],
+                Health = new ClusterHealth(view, volumes, observed.Now).View(),
             },
+            Troubles = view.Nodes.ToDictionary(
+                node => node.Id, node => NodeTrouble.Of(node, observed.Now).ToArray()),
             Health = CountBy(row => row.Volume.Health),
             Backups = CountBy(row => row.Backup),
-            Critical = _rows.Count(row => row.Problem?.Severity == Severity.Critical),
-            Troubled = _rows.Count(row => row.Problem is not null),
-            Problems =
-                [.. _rows.Select(row => row.Problem).OfType<VolumeProblem>().Distinct().Select(GroupOf)],
             SizeBytes = _rows.Sum(row => row.Volume.SizeBytes),
             UsedBytes = _rows.Sum(row => row.UsedBytes ?? 0),
             Unmeasured = _rows.Count(row => row.UsedBytes is null),
@@ -72,14 +67,6 @@ internal sealed class StatusPageModel
     private Dictionary<string, int> CountBy(Func<VolumeRow, string> word) =>
         _rows.CountBy(word, StringComparer.Ordinal).ToDictionary(StringComparer.Ordinal);
 
-    // It counts what the problem's link finds, so also the volumes that have a worse problem besides.
-    private ProblemGroup GroupOf(VolumeProblem problem)
-    {
-        VolumeRow[] rows =
-            Array.FindAll(_rows, row => row.Problem is not null && HasState(row, problem.Filter));
-        return new ProblemGroup(problem, rows.Length, rows[0].Volume.Name);
-    }
-
     private VolumeRow WithSnapshots(VolumeRow row)
     {
         VolumeRecord volume = _records[row.Volume.Name];
@@ -104,14 +91,9 @@ internal sealed class StatusPageModel
             ? SnapshotState.Safe : SnapshotState.AtRisk;
     }
 
-    private static bool HasState(VolumeRow row, string word) => row.Volume.Health == word ||
-        row.Findings.Any(finding => finding.Code == word) ||
-        (word.StartsWith(VolumeRow.BackupPrefix, StringComparison.Ordinal) &&
-            word[VolumeRow.BackupPrefix.Length..] == row.Backup);
-
     private static bool Matches(VolumeRow row, string word) => word.Split(':', 2) is ["node", string node]
         ? row.Volume.Attachment?.Node == node || row.Volume.Replicas.Any(replica => replica.Node == node)
-        : row.Volume.Name.Contains(word, StringComparison.Ordinal) || HasState(row, word) ||
+        : row.Volume.Name.Contains(word, StringComparison.Ordinal) || row.HasState(word) ||
             ClaimLabels.ClaimOf(row.Volume.Labels)?.Contains(word, StringComparison.Ordinal) == true ||
             row.Volume.Labels?.Any(label =>
                 word.Equals($"{label.Key}={label.Value}", StringComparison.OrdinalIgnoreCase)) == true ||
@@ -121,7 +103,7 @@ internal sealed class StatusPageModel
 /// <summary>The nodes and volumes that a browser shows.</summary>
 internal sealed record ClusterPage
 {
-    /// <summary>Nodes and running jobs, without volumes; null if the daemon has no running node.</summary>
+    /// <summary>The verdict, nodes and running jobs; null if the daemon has no running node.</summary>
     public ClusterView? Cluster { get; init; }
 
     /// <summary>Whether the daemon has yet to create or join a cluster.</summary>
@@ -133,14 +115,8 @@ internal sealed record ClusterPage
     /// <summary>How many volumes have each state of their backups.</summary>
     public IReadOnlyDictionary<string, int>? Backups { get; init; }
 
-    /// <summary>How many volumes have a problem.</summary>
-    public int Troubled { get; init; }
-
-    /// <summary>How many of those have a critical one.</summary>
-    public int Critical { get; init; }
-
-    /// <summary>Each problem that is the worst of some volume, critical ones first.</summary>
-    public IReadOnlyList<ProblemGroup> Problems { get; init; } = [];
+    /// <summary>What is wrong with each node, by its number.</summary>
+    public IReadOnlyDictionary<uint, NodeTrouble[]>? Troubles { get; init; }
 
     /// <summary>The size of all volumes.</summary>
     public long SizeBytes { get; init; }
@@ -157,7 +133,3 @@ internal sealed record ClusterPage
     /// <summary>The first of those.</summary>
     public IReadOnlyList<VolumeRow> Volumes { get; init; } = [];
 }
-
-/// <summary>The volumes that have one problem.</summary>
-/// <param name="First">The name of the first of them.</param>
-internal sealed record ProblemGroup(VolumeProblem Problem, int Count, string First);

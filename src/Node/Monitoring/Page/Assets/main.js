@@ -72,7 +72,7 @@ function showOverview() {
   if (cluster) {
     show(byId('capacity'), capacityView(feeds.cluster.data));
     show(byId('node-counts'), nodeCounts(cluster));
-    show(byId('node-list'), nodesView(cluster, answer, view));
+    show(byId('node-list'), nodesView(feeds.cluster.data, answer, view));
     byId('services').hidden = byId('services-link').hidden = !cluster.services;
     show(byId('service-list'), servicesView(cluster.services ?? []));
   }

@@ -1,33 +1,15 @@
 import { h } from './dom.js';
-import { bytes, count, time } from './format.js';
+import { bytes, count } from './format.js';
 import { button, icon, names, prose, status } from './parts.js';
 
 // With more nodes than this, those without trouble shrink to tiles.
 const mostCards = 8;
-const soonMs = 14 * 86400e3;
-
-export const noAnswer = 'does not answer';
 
 /** The disks of a node that has more than its data directory. */
 const addedDisks = ({ disks }) => (disks?.some(disk => disk.name !== 'data') ? disks : []);
 
-/** What is wrong with a node, most severe first. The limits are those of the volumes' findings. */
-export function troublesOf(node) {
-  return [
-    !node.isReachable && ['critical', noAnswer],
-    node.unreached && ['warning', `no link to ${names(node.unreached)}`],
-    node.freeBytes < node.totalBytes / 10 && ['warning', 'disk nearly full'],
-    node.diskProblem && ['warning', 'disk takes no new files'],
-    ...addedDisks(node).filter(disk => disk.problem || disk.freeBytes < disk.totalBytes / 10)
-      .map(disk => ['warning', `disk ${disk.name} ${disk.problem ? disk.state : 'nearly full'}`]),
-    node.logProblem && ['warning', 'its metadata log has failed'],
-    node.duplicate && ['warning', 'a second daemon had its identity'],
-    node.certificateProblem && ['warning', 'certificate not renewed'],
-    new Date(node.certificateExpiresAt) - Date.now() < soonMs &&
-      ['warning', `certificate ends ${time(node.certificateExpiresAt)}`],
-    node.standing !== 'active' && ['note', node.standing],
-  ].filter(Boolean);
-}
+/** What is wrong with a node, most severe first. */
+const troublesOf = node => node.troubles.map(({ severity, text }) => [severity, text]);
 
 export function nodeCounts({ nodes, leader }) {
   const silent = nodes.filter(node => !node.isReachable).length;
@@ -55,7 +37,8 @@ export function capacityView({ cluster, sizeBytes, usedBytes, unmeasured }) {
   ];
 }
 
-export function nodesView({ nodes }, answer, { showsAllNodes }) {
+export function nodesView({ cluster, troubles }, answer, { showsAllNodes }) {
+  const nodes = cluster.nodes.map(node => ({ ...node, troubles: troubles[node.id] }));
   const rank = node => ({ critical: 0, warning: 1, note: 2 })[troublesOf(node)[0]?.[0]] ?? 3;
   const isLarge = nodes.length > mostCards;
   const sorted = isLarge ? [...nodes].sort((one, other) => rank(one) - rank(other)) : nodes;
