@@ -163,8 +163,18 @@ internal sealed class NodeCredentials
 
     /// <summary>Switches to a new key. The former key signs a handover for nodes that are offline.</summary>
     /// <param name="certificate">PEM of its certificate.</param>
+    /// <exception cref="CommandException">The certificate is for another key; nothing is written.</exception>
     public void Rotate(NewKey key, string certificate)
     {
+        using X509Certificate2 issued = X509Certificate2.CreateFromPem(certificate);
+        if (ClusterAuthority.HashOf(issued.PublicKey) != key.Hash)
+        {
+            string name = _directory.Identity!.Name;
+            throw new CommandException(ExitCode.Busy,
+                $"node {name} keeps its key, because another rotation of it has begun meanwhile",
+                $"when that has ended, repeat this one if it is still needed: qublk node rotate {name}");
+        }
+
         lock (_changing)
         {
             using ECDsa former = _shown.TargetCertificate.GetECDsaPrivateKey()!;

@@ -133,8 +133,14 @@ internal sealed class NodeService(
         _ = await cluster.AskAsync(
             record.Id, NodeRpcs.Renew, new PeerRenewRequest(certificate), cancellationToken);
         record = NodeIn(cluster.Metadata.State, node);
-        _ = await cluster.ExecuteAsync(
-            new ChangeNode(record.Id, record.Version) { Keys = [key] }, cancellationToken);
+
+        // Otherwise a later rotation has dropped the old key, and the node may present that one's already.
+        if (record.Keys.Contains(shown))
+        {
+            _ = await cluster.ExecuteAsync(
+                new ChangeNode(record.Id, record.Version) { Keys = [key] }, cancellationToken);
+        }
+
         events.Add(EventKinds.KeyRotated, node, $"node {node} has a new key; the old one is refused");
         return await cluster.NodeAsync(node, cancellationToken);
     }

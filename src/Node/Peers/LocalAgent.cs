@@ -17,6 +17,7 @@ internal sealed class LocalAgent(
     NodeDirectory directory, INodeMetadata metadata, NodeReplicas replicas, NodeVolumes volumes,
     NodeCredentials credentials, SynchronizedController control)
 {
+    private readonly Lock _rotating = new();
     private NewKey? _newKey;
 
     /// <summary>Knows of another daemon with this node's identity.</summary>
@@ -149,8 +150,10 @@ internal sealed class LocalAgent(
         return Task.CompletedTask;
     }
 
+    // A new key displaces the one before it, so the key that a reply names as shown stays so until its own.
     private Task<PeerRenewResponse> RenewAsync(PeerRenewRequest request, CancellationToken cancellationToken)
     {
+        using Lock.Scope held = _rotating.EnterScope();
         if (request.Certificate is null)
         {
             _newKey = NodeCredentials.MakeKey(new NodeId(directory.Identity!.Node));

@@ -37,6 +37,48 @@ public sealed class RotationTests
         _ = await away.Operations.Nodes.CordonAsync("a", isCordoned: true, CancellationToken.None);
     }
 
+    [Fact]
+    public async Task ACertificateForAKeyThatAnotherRotationHasDisplacedIsRefused()
+    {
+        await using CalendarCluster cluster = await CalendarCluster.OfAsync(2);
+        CalendarNode first = cluster.Nodes[0], other = cluster.Nodes[1];
+        NodeRecord record = first.Runtime.Metadata.State.Node(2)!;
+        Task<PeerRenewResponse> RenewAsync(string? issued) =>
+            first.Runtime.Rpcs.AskAsync(record, NodeRpcs.Renew, new(issued), CancellationToken.None);
+        string request = (await RenewAsync(null)).Request!;
+        string[] keys = [record.Keys[0], ClusterAuthority.HashOfRequest(request)];
+        _ = await first.Runtime.Metadata.ExecuteAsync(new ChangeNode(2, record.Version) { Keys = keys });
+        string certificate = await first.Runtime.Certifier.CertifyAsync(
+            new PeerCertifyRequest(2, request), CancellationToken.None);
+        _ = await RenewAsync(null);
+
+        string file = Path.Combine(other.Data, "node.pem"), before = await File.ReadAllTextAsync(file);
+        CommandException refused = await Assert.ThrowsAsync<CommandException>(() => RenewAsync(certificate));
+        Assert.Equal((before, ""), (await File.ReadAllTextAsync(file), other.Runtime.Directory.FormerKeys));
+        Assert.Equal(ExitCode.Busy, refused.Code);
+    }
+
+    [Fact]
+    public async Task OverlappingRotationsLeaveAKeyThatTheClusterAccepts()
+    {
+        await using CalendarCluster cluster = await CalendarCluster.OfAsync(2);
+        CalendarNode first = cluster.Nodes[0], other = cluster.Nodes[1];
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(async _ =>
+        {
+            for (int round = 0; round < 20; round++)
+            {
+                Exception? lost = await Record.ExceptionAsync(
+                    () => first.Operations.Nodes.RotateAsync("b", CancellationToken.None));
+                Assert.True(lost is null or CommandException or MetadataException, $"{lost}");
+            }
+        }));
+        Assert.Contains(other.Runtime.Credentials.Key, first.Runtime.Metadata.State.Node(2)!.Keys);
+        await other.StopAsync();
+        await other.StartAsync();
+        _ = await first.Operations.Nodes.RotateAsync("b", CancellationToken.None);
+        await cluster.AllAnswerAsync();
+    }
+
     // The first rotation is interrupted when the node already presents the new key and the cluster still
     // accepts the old one; the second before the node has a certificate.
     [Fact]
