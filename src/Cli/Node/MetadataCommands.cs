@@ -93,7 +93,7 @@ internal static class MetadataCommands
             "Use this only after most voters are lost for good. Changes that only those voters had stored " +
             "are lost. Run it on the voter with the longest usable log, which 'show' prints. If there " +
             "is none, add --from-copy, on the node with the highest revision. That is refused while " +
-            "another node leads the metadata.",
+            "another node leads the metadata, or a running voter has its log.",
             examples: ["metadata recover --data /var/lib/qublk"])
         {
             s_data, s_fromCopy, s_yes,
@@ -104,12 +104,9 @@ internal static class MetadataCommands
             MetadataFound found = await LookAsync(directory);
             bool isFromCopy = parse.GetValue(s_fromCopy);
             RequireSource(directory, found, isFromCopy);
-            if (isFromCopy &&
-                await new SavedStateFetch(directory, TimeProvider.System).LeaderAsync() is { } leader)
+            if (isFromCopy)
             {
-                throw new CommandException(ExitCode.Busy,
-                    $"the metadata needs no recovery: it is led by {Text(found.State, [leader])}",
-                    "start this node's daemon, which follows that leader");
+                await RequireNoSurvivorAsync(directory, found);
             }
 
             MetadataReport report = Report(identity, found);
@@ -179,6 +176,26 @@ internal static class MetadataCommands
                 : $"recover on one of the voters: {Text(found.State, others)}. If none has a usable log,";
             throw new CommandException(ExitCode.BadImage,
                 found.LogProblem ?? problem, $"{first} run: {LogFault.RecoveryFromCopy(directory.Root)}");
+        }
+    }
+
+    private static async Task RequireNoSurvivorAsync(NodeDirectory directory, MetadataFound found)
+    {
+        (string? leader, string? voter) =
+            await new SavedStateFetch(directory, TimeProvider.System).SurvivorsAsync(found);
+        if (leader is not null)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"the metadata needs no recovery: it is led by {Text(found.State, [leader])}",
+                "start this node's daemon, which follows that leader");
+        }
+
+        if (voter is not null)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"{Text(found.State, [voter])} still has its log, which holds more than a copy",
+                "start the other voters. If they are lost for good, stop that node's daemon, and run the " +
+                "command there without --from-copy");
         }
     }
 

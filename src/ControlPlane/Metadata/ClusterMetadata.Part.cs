@@ -93,7 +93,7 @@ internal sealed partial class ClusterMetadata
         IReadOnlyList<EndPoint> voters = _files.HasLog ? RaftDirectory.ReadVoters(_files.LogPath) : [];
         if (IsAmong(voters) && await IsNoVoterAsync(voters, cancellationToken))
         {
-            _files.RemoveLog();
+            await LeaveAsync();
             return;
         }
 
@@ -163,6 +163,11 @@ internal sealed partial class ClusterMetadata
         _newest.ForgetSecrets();
         try
         {
+            if (await PredatesRecoveryAsync())
+            {
+                _logger.LogSetAside(_files.SetLogAside());
+            }
+
             _files.RemoveLog();
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
@@ -174,6 +179,25 @@ internal sealed partial class ClusterMetadata
 
         _fault = null;
         _logger.PartRemoved();
+    }
+
+    // Such a log may be the last with the commands and the secrets that the recovery has lost.
+    private async Task<bool> PredatesRecoveryAsync()
+    {
+        if (!_files.HasLog || State.Revision < SkipRevisions.Farthest)
+        {
+            return false;
+        }
+
+        try
+        {
+            ClusterState own = (await ClusterRecovery.LookAsync(_options.Directory)).State;
+            return own.Cluster.Length > 0 && own.Revision + (SkipRevisions.Farthest / 2) < State.Revision;
+        }
+        catch (RaftException failure)
+        {
+            return failure.Error != RaftError.Directory;
+        }
     }
 
     private async Task InTurnAsync(Func<Task> body, CancellationToken cancellationToken)

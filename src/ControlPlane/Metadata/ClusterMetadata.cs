@@ -163,7 +163,10 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
     public async Task<ViewReply> ReplyAsync(
         ulong revision, StateMark? known, TimeSpan limit, CancellationToken cancellationToken) =>
         ViewReply.Of(
-            await ViewAsync(revision, limit, withSecrets: true, cancellationToken), _newest.Find(known));
+            await ViewAsync(revision, limit, withSecrets: true, cancellationToken), _newest.Find(known)) with
+        {
+            IsLogLost = LogFault is { IsLost: true } ? true : null,
+        };
 
     /// <summary>What another node knows, once that is newer than a revision, or after some seconds.</summary>
     /// <exception cref="MetadataException">It does not answer.</exception>

@@ -12,6 +12,11 @@ internal static partial class MetadataEvents
         Message = "This node is no longer a metadata voter; its copy of the log was removed")]
     public static partial void PartRemoved(this ILogger logger);
 
+    [LoggerMessage(Level = LogLevel.Warning,
+        Message = "This node's former log may hold changes that the cluster has lost, so it is kept in " +
+        "{Path}. It holds the voters' secrets too: delete it when the cluster is as it should be")]
+    public static partial void LogSetAside(this ILogger logger, string path);
+
     [LoggerMessage(Level = LogLevel.Error,
         Message = "Other nodes count this node ({Address}) as a metadata voter, but it has no copy " +
         "of the log; the leader gives it a new one")]

@@ -14,7 +14,7 @@ namespace Ublk.ControlPlane.Metadata;
 /// leaving/      the former raft/, while it is being removed
 /// recovering    exists during recovery from a lost majority
 /// raft.new/     a log that a recovery is making from cluster.json
-/// raft.old-N/   an unusable log that such a recovery has set aside
+/// raft.old-N/   a former log that may hold what the present one lacks
 /// </code>
 /// </summary>
 internal sealed class MetadataFiles(string root)
@@ -135,12 +135,21 @@ internal sealed class MetadataFiles(string root)
     {
         if (HasLog)
         {
-            Directory.Move(LogPath, Enumerable.Range(1, int.MaxValue)
-                .Select(count => $"{LogPath}.old-{count}").First(path => !Path.Exists(path)));
+            _ = SetLogAside();
         }
 
         Directory.Move(NewLogPath, LogPath);
         DurableFile.SyncDirectory(root);
+    }
+
+    /// <summary>Moves the log to where no program uses it, and returns that path.</summary>
+    public string SetLogAside()
+    {
+        string aside = Enumerable.Range(1, int.MaxValue)
+            .Select(count => $"{LogPath}.old-{count}").First(path => !Path.Exists(path));
+        Directory.Move(LogPath, aside);
+        DurableFile.SyncDirectory(root);
+        return aside;
     }
 
     /// <summary>Removes the log, if there is one; atomically, even if interrupted.</summary>

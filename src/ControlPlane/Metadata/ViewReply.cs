@@ -4,6 +4,9 @@ namespace Ublk.ControlPlane.Metadata;
 internal sealed record ViewReply(
     ClusterState? State, StateChanges? Changes, IReadOnlyList<string> Voters, string? Leader, int Level)
 {
+    /// <summary>True from a voter whose log is damaged or missing; otherwise null.</summary>
+    public bool? IsLogLost { get; init; }
+
     /// <summary>The reply, which never has secrets.</summary>
     /// <param name="known">The state that the asking node has; null if this node does not have it.</param>
     public static ViewReply Of(MetadataView view, ClusterState? known) => known is null

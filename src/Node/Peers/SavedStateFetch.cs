@@ -15,6 +15,9 @@ internal sealed class SavedStateFetch(NodeDirectory directory, TimeProvider time
 {
     private const int MostAsked = 16;
 
+    // A busy voter may miss the limit of a first handshake, and must not be taken for a lost one.
+    private const int SurvivorRounds = 3;
+
     private static readonly TimeSpan s_limit = TimeSpan.FromSeconds(5);
 
     private readonly MetadataFiles _files = new(directory.MetadataPath);
@@ -30,7 +33,7 @@ internal sealed class SavedStateFetch(NodeDirectory directory, TimeProvider time
         }
 
         _ = Directory.CreateDirectory(directory.MetadataPath);
-        if ((await AskAllAsync(seeds)).MaxBy(view => view.State.Revision) is { } best)
+        if ((await AskAllAsync(seeds)).MaxBy(one => one.View.State.Revision) is { View: var best })
         {
             var fetched = new MetadataView(best.State, best.Voters, null);
             try
@@ -56,22 +59,43 @@ internal sealed class SavedStateFetch(NodeDirectory directory, TimeProvider time
         return null;
     }
 
-    /// <summary>The leader that a running node names, unless it is this node; null for none.</summary>
-    public async Task<string?> LeaderAsync() => (await AskAllAsync([])).Select(view => view.Leader)
-        .FirstOrDefault(leader => leader is not null && leader != directory.Identity!.Address);
+    /// <summary>
+    /// The leader that a running node names, and a running voter whose log may be intact. Each is a first
+    /// address, or null for none.
+    /// </summary>
+    public async Task<(string? Leader, string? Voter)> SurvivorsAsync(MetadataFound found)
+    {
+        var book = new AddressBook(directory.MetadataPath, () => found.State);
+        string self = directory.Identity!.Address;
+        string[] asked = [.. found.Voters.Except([self]).Select(book.Resolve)];
+        List<Answer> answers = [];
+        for (int round = 0; round < SurvivorRounds; round++)
+        {
+            answers.AddRange(await AskAllAsync(asked));
+        }
 
-    private async Task<IEnumerable<MetadataView>> AskAllAsync(IReadOnlyList<string> seeds)
+        IEnumerable<string> voters =
+            from answer in answers
+            where !answer.IsLogLost
+            from voter in answer.View.Voters
+            where book.Resolve(voter) == answer.Address
+            select voter;
+        return (answers.Select(one => one.View.Leader).FirstOrDefault(one => one is not null && one != self),
+            voters.FirstOrDefault());
+    }
+
+    private async Task<Answer[]> AskAllAsync(IReadOnlyList<string> seeds)
     {
         NodeIdentity self = directory.Identity!;
         IEnumerable<string> known = new AddressBook(directory.MetadataPath, () => ClusterState.Empty).Contacts
             .Where(contact => contact.Node != self.Node).Select(contact => contact.Address).Reverse();
         var credentials = new NodeCredentials(directory, () => ClusterState.Empty, time);
-        MetadataView?[] views = await Task.WhenAll(seeds.Concat(known).Distinct(StringComparer.Ordinal)
+        Answer?[] answers = await Task.WhenAll(seeds.Concat(known).Distinct(StringComparer.Ordinal)
             .Take(MostAsked).Select(address => AskAsync(address, credentials)));
-        return views.OfType<MetadataView>().Where(view => view.State.Cluster == self.Cluster);
+        return [.. answers.OfType<Answer>().Where(answer => answer.View.State.Cluster == self.Cluster)];
     }
 
-    private async Task<MetadataView?> AskAsync(string address, NodeCredentials credentials)
+    private async Task<Answer?> AskAsync(string address, NodeCredentials credentials)
     {
         using var late = new CancellationTokenSource(s_limit, time);
         try
@@ -80,7 +104,8 @@ internal sealed class SavedStateFetch(NodeDirectory directory, TimeProvider time
             using var way = new PeerHttp(address, credentials.Tls.Certificate(), Identify);
             ViewReply reply =
                 await way.AskAsync(PeerRoutes.View, null, PeerJson.Default.ViewReply, late.Token);
-            return reply.ToView(ClusterState.Empty);
+            return reply.ToView(ClusterState.Empty) is { } view
+                ? new Answer(address, view, reply.IsLogLost is true) : null;
         }
         catch (Exception silent) when (silent is PeerHttpException or OperationCanceledException)
         {
@@ -92,4 +117,6 @@ internal sealed class SavedStateFetch(NodeDirectory directory, TimeProvider time
             credentials.Trust.IsIssued(shown, []) && time.GetUtcNow() < CertificateLife.Of(shown).EndsAt
                 ? null : "its certificate has expired, or is not from this cluster's authority");
     }
+
+    private sealed record Answer(string Address, MetadataView View, bool IsLogLost);
 }

@@ -158,6 +158,31 @@ public sealed class FailedLogTests
     }
 
     [Fact]
+    public async Task ARecoveryFromACopyCostsNoUsableLog()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 4);
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode last, TestNode spare) = (cluster.Gamma, cluster.Nodes[3]);
+            await TestCluster.UntilVotersAsync(last, 3);
+            await TestCluster.UntilChangedAsync(spare);
+            await Task.WhenAll(spare.TerminateAsync(), cluster.Alpha.KillAsync(), cluster.Beta.KillAsync());
+            await TestCluster.UntilAsync(last, status => status.Member("leader") is null, "no leader");
+            string[] recover = ["metadata", "recover", "--from-copy", "--data", spare.Data, "--yes"];
+            (await spare.AskAsync(recover)).Refused(6, "node gamma still has its log");
+
+            // Nobody can tell that a stopped voter has one.
+            await last.TerminateAsync();
+            await spare.DoAsync(recover);
+            await spare.StartAsync();
+            await spare.UntilLoggedAsync("has a new certificate");
+            await last.StartAsync();
+            await last.UntilLoggedAsync("no longer a metadata voter");
+            Assert.True(File.Exists($"{LogOf(last)}.old-1/log/data/0"));
+        });
+    }
+
+    [Fact]
     public async Task ARepairThatFailsHalfWayIsStillReported()
     {
         Assert.SkipUnless(Signals.IsRoot, "only root may mount filesystems");
