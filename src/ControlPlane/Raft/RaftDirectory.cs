@@ -198,6 +198,18 @@ internal sealed class RaftDirectory : IDisposable
         Need(VotersPath, exactBytes: null);
         Need(StatePath, StateBytes);
         Need(CheckpointPath, CheckpointBytes);
+        ReadThrough(LogPath);
+    }
+
+    // An error in the library may be that of a write, which a new log would not mend.
+    private static void ReadThrough(string directory)
+    {
+        foreach (string file in RaftFile.Reading(directory, Directory.GetFiles))
+        {
+            _ = RaftFile.Reading(file, File.ReadAllBytes);
+        }
+
+        Array.ForEach(RaftFile.Reading(directory, Directory.GetDirectories), ReadThrough);
     }
 
     private static void Need(string path, int? exactBytes)

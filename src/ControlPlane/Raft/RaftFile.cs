@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using Ublk.Common;
+using Ublk.Uring.Native;
 using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Raft;
@@ -113,8 +114,23 @@ internal sealed record RaftFile(RaftFileKind Kind, long Index, long Term, ReadOn
             return null;
         }
 
-        return Decode(File.ReadAllBytes(path), kind, out string? flaw) ??
+        return Decode(Reading(path, File.ReadAllBytes), kind, out string? flaw) ??
             throw new RaftException(RaftError.Directory, $"{path} {flaw}");
+    }
+
+    /// <summary>Reads a file or a directory of the log.</summary>
+    /// <exception cref="RaftException">A sector is bad, or the filesystem finds it corrupt.</exception>
+    public static T Reading<T>(string path, Func<string, T> read)
+    {
+        try
+        {
+            return read(path);
+        }
+        catch (IOException failure) when (failure.HResult is Errno.EIO or Errno.EBADMSG or Errno.EUCLEAN)
+        {
+            throw new RaftException(
+                RaftError.Directory, $"{path} cannot be read: {Errno.Describe(-failure.HResult)}", failure);
+        }
     }
 
     private static uint Checksum(ReadOnlySpan<byte> bytes) =>

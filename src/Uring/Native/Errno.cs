@@ -56,6 +56,8 @@ public static class Errno
     public const int ENOSYS = 38;
     /// <summary>Timer expired.</summary>
     public const int ETIME = 62;
+    /// <summary>A filesystem has found a wrong checksum.</summary>
+    public const int EBADMSG = 74;
     /// <summary>Illegal byte sequence: the stored data is corrupt.</summary>
     public const int EILSEQ = 84;
     /// <summary>Operation not supported.</summary>
@@ -68,6 +70,8 @@ public static class Errno
     public const int ETIMEDOUT = 110;
     /// <summary>Connection refused.</summary>
     public const int ECONNREFUSED = 111;
+    /// <summary>A filesystem has found its structures corrupt.</summary>
+    public const int EUCLEAN = 117;
     /// <summary>Operation canceled.</summary>
     public const int ECANCELED = 125;
     /// <summary>Disk quota exceeded.</summary>

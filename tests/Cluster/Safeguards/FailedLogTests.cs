@@ -182,6 +182,40 @@ public sealed class FailedLogTests
         });
     }
 
+    [Theory]
+    [InlineData("log/data/0")]
+    [InlineData("voters")]
+    public async Task AnUnreadableLogIsRepaired(string file)
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            await TestCluster.UntilVotersAsync(cluster.Gamma, 3);
+            await RestartAsync(cluster.Gamma, () => MakeUnreadable(cluster.Gamma, file));
+            await UntilRepairedAsync(cluster.Gamma);
+            Assert.Contains("cannot be read", cluster.Gamma.ReadLog());
+        });
+    }
+
+    [Fact]
+    public async Task AnOnlyVoterWithAnUnreadableLogIsRecovered()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode voter = cluster.Alpha;
+            await voter.TerminateAsync();
+            MakeUnreadable(voter, "log/data/0");
+            Outcome shown = await voter.DoAsync("metadata", "show", "--data", voter.Data);
+            Assert.Contains("log/data/0 cannot be read", shown.Output);
+            string[] recover = ["metadata", "recover", "--data", voter.Data, "--yes"];
+            (await voter.AskAsync(recover)).Refused(7, "--from-copy");
+            await voter.DoAsync([.. recover, "--from-copy"]);
+            await voter.StartAsync();
+            await TestCluster.UntilChangedAsync(voter);
+        });
+    }
+
     [Fact]
     public async Task ARepairThatFailsHalfWayIsStillReported()
     {
@@ -208,6 +242,14 @@ public sealed class FailedLogTests
     }
 
     private static string LogOf(TestNode node) => Path.Combine(node.Data, "metadata", "raft");
+
+    // A process has no memory at address 0, so its reads of this file fail with EIO.
+    private static void MakeUnreadable(TestNode node, string file)
+    {
+        string path = Path.Combine(LogOf(node), file);
+        File.Delete(path);
+        _ = File.CreateSymbolicLink(path, "/proc/self/mem");
+    }
 
     private static void FlipBit(TestNode node)
     {
