@@ -16,6 +16,7 @@ internal static class EventKinds
         HostFenced = Critical("host-fenced"),
         HostSilent = Critical("host-silent"),
         LossAccepted = Critical("loss-accepted"),
+        MetadataCommandsLost = Critical("metadata-commands-lost"),
         MetadataNoLeader = Critical("metadata-no-leader"),
         QuorumLost = Critical("quorum-lost"),
         ReplicasDiffer = Critical("replicas-differ"),

@@ -8,6 +8,9 @@ namespace Ublk.ControlPlane.Metadata;
 /// <param name="Version">The format version, 1.</param>
 internal sealed record SavedState(int Version, ClusterState State);
 
+/// <summary>The state that a voter has computed from its log, up to an entry.</summary>
+internal sealed record LogDigest(ulong Index, StateMark State);
+
 /// <summary>The state machine that builds the cluster state from the log.</summary>
 /// <param name="first">The state before the first entry; null for that without a cluster.</param>
 internal sealed class ClusterLog(NewestState newest, ClusterState? first = null) : IReplicatedMachine
@@ -16,11 +19,15 @@ internal sealed class ClusterLog(NewestState newest, ClusterState? first = null)
 
     private readonly Lock _showing = new();
     private volatile ClusterState _state = first ?? ClusterState.Empty;
+    private volatile Applied? _applied;
     private bool _isVerified;
     private int _level;
 
     /// <summary>The state after all commands that were applied here.</summary>
     public ClusterState State => _state;
+
+    /// <summary>What the last command has left; null before the first since a snapshot was loaded.</summary>
+    public LogDigest? Digest => _applied is { } last ? new(last.Index, StateMark.Of(last.State)) : null;
 
     /// <summary>
     /// Lets the node see this machine's states from now on. The library applies entries while it is still
@@ -53,7 +60,7 @@ internal sealed class ClusterLog(NewestState newest, ClusterState? first = null)
         }
 
         (ClusterState after, CommandAnswer answer) = ClusterMachine.Apply(_state, bytes.Span);
-        _state = after;
+        (_state, _applied) = (after, new Applied(index, after));
         Show();
         return JsonSerializer.SerializeToUtf8Bytes(answer, MetadataJson.Default.CommandAnswer);
     }
@@ -76,6 +83,7 @@ internal sealed class ClusterLog(NewestState newest, ClusterState? first = null)
 
             _state = json.RootElement.Deserialize(MetadataJson.Default.SavedState)?.State ??
                 throw new InvalidDataException("the cluster's state is missing");
+            _applied = null;
             Show();
         }
         catch (Exception damage) when (
@@ -96,4 +104,6 @@ internal sealed class ClusterLog(NewestState newest, ClusterState? first = null)
             }
         }
     }
+
+    private sealed record Applied(ulong Index, ClusterState State);
 }

@@ -17,8 +17,13 @@ internal sealed partial class ClusterMetadata
     // Each attempt reads and applies the whole log.
     private static readonly Backoff s_logBackoff = new(TimeSpan.FromSeconds(2), TimeSpan.FromSeconds(30));
 
+    private static readonly TimeSpan s_comparePeriod = TimeSpan.FromSeconds(5);
+
     private volatile LogFault? _fault;
     private volatile LogFault? _invitationFault;
+
+    // Whether the log holds commands that the leader lacks. Used in turn.
+    private bool _hasDiverged;
 
     public LogFault? LogFault
     {
@@ -71,12 +76,60 @@ internal sealed partial class ClusterMetadata
                 {
                     _heard = new Heard(Voters, null);
                     Suspend(fault);
+                    if (fault.Error == RaftError.Diverged)
+                    {
+                        _hasDiverged = true;
+                        _options.OnLoss?.Invoke(fault.Message);
+                    }
+
                     _part = null;
                     await part.Log.DisposeAsync().AsTask()
                         .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }
             },
             _ending.Token));
+    }
+
+    // Raft cannot tell two histories with the same terms apart. Only a voter that differs from both others
+    // stops, so a majority stays. They compare once the log rests, because they must be at the same entry.
+    private async Task CompareLogsAsync()
+    {
+        LogDigest? before = null, confirmed = null;
+        while (true)
+        {
+            await PauseAsync(s_comparePeriod, _ending.Token);
+            Part? part = IsVoter ? _part : null;
+            LogDigest? own = part?.Machine.Digest;
+            if (part is not null && own is not null && own == before && own != confirmed)
+            {
+                LogDigest?[] others =
+                    await Task.WhenAll(Voters.Except([Address]).Select(voter => DigestOfAsync(voter, own)));
+                if (others.Contains(own))
+                {
+                    confirmed = own;
+                }
+                else if (others is [{ } one, var other] && one == other && one.Index == own.Index)
+                {
+                    part.Log.Fail(new RaftException(RaftError.Diverged,
+                        $"the log in {_files.LogPath} has committed entries that the other voters lack"));
+                }
+            }
+
+            before = own;
+        }
+    }
+
+    private async Task<LogDigest?> DigestOfAsync(string voter, LogDigest own)
+    {
+        using Limit limit = Within(_options.WatchLimit, CancellationToken.None);
+        try
+        {
+            return (await _peers.WatchAsync(voter, 0, own.State, limit.Token)).Log;
+        }
+        catch (Exception failure) when (failure is MetadataException or OperationCanceledException)
+        {
+            return null;
+        }
     }
 
     private async Task RetryLogAsync()
@@ -116,8 +169,12 @@ internal sealed partial class ClusterMetadata
                 await LeaveAsync();
             }
 
-            await BeginAsync(_ending.Token);
-            _fault = null;
+            // Such a log would start, and seem sound for a moment.
+            if (!_hasDiverged)
+            {
+                await BeginAsync(_ending.Token);
+                _fault = null;
+            }
         }
         catch (Exception failure) when (!_ending.IsCancellationRequested)
         {

@@ -7,6 +7,9 @@ namespace Ublk.ControlPlane.Metadata;
 /// <content>Operations that run on the leader, which may be this node or another.</content>
 internal sealed partial class ClusterMetadata
 {
+    // The last revision whose loss was reported.
+    private ulong _lostRevision;
+
     public Task<CommandAnswer> ExecuteAsync(
         ClusterCommand command, CancellationToken cancellationToken = default) => _gate.PassAsync(
         command, passed => ExecutePassedAsync(passed, cancellationToken), cancellationToken);
@@ -211,7 +214,11 @@ internal sealed partial class ClusterMetadata
     // This node saw a committed revision that the leader lacks, so the leader has lost commands.
     private async Task<ulong> RaiseAsync(ulong seen, ulong found, CancellationToken cancellationToken)
     {
-        _logger.WentBack(seen, found);
+        if (Interlocked.Exchange(ref _lostRevision, seen) != seen)
+        {
+            _options.OnLoss?.Invoke($"this node has seen revision {seen}, but the leader has only {found}");
+        }
+
         byte[] skip = CommandLevels.At(State.Level, new SkipRevisions(seen)).Encode();
         (CommandAnswer answer, _) = await AskLeaderAsync(
             way => ProposeAsync(way, skip, cancellationToken), mayRepeat: true, cancellationToken);

@@ -103,9 +103,8 @@ internal sealed partial class ClusterMetadata
             throw new RaftException(RaftError.Directory, $"files of the log in {_files.LogPath} are missing");
         }
 
-        // An only voter would lead with an empty log, and no other could tell that it has lost its entries.
-        if (voters.Count == 1 && IsAmong(voters) && State.Cluster.Length > 0 &&
-            RaftDirectory.IsEmpty(_files.LogPath))
+        // An only voter would lead with an empty log, and another would vote for any candidate.
+        if (IsAmong(voters) && State.Cluster.Length > 0 && RaftDirectory.IsEmpty(_files.LogPath))
         {
             throw new RaftException(RaftError.Directory, $"the log in {_files.LogPath} has lost its entries");
         }
@@ -122,6 +121,8 @@ internal sealed partial class ClusterMetadata
             _files.Begin();
         }
 
+        // No leader could repair an only voter, so it goes on with what it has, and reports the loss.
+        long knownIndex = _heard.Voters.Count > 1 ? MarkOfLog()?.Index ?? 0 : 0;
         var machine = new ClusterLog(_newest);
         RaftLog log = await RaftLog.StartAsync(
             new RaftLogOptions
@@ -132,6 +133,7 @@ internal sealed partial class ClusterMetadata
                     node => NodePorts.Normalize(node.Address) == _options.Address)?.Id ?? 1,
                 Listen = _options.ListenLog,
                 IsFirst = isFirst,
+                KnownIndex = knownIndex,
                 KnownVoters = [.. _heard.Voters.Where(address => address != _options.Address)
                     .Select(NodePorts.Log)],
                 Tls = _options.Tls,
@@ -163,7 +165,7 @@ internal sealed partial class ClusterMetadata
         _newest.ForgetSecrets();
         try
         {
-            if (await PredatesRecoveryAsync())
+            if ((_hasDiverged && _files.HasLog) || await PredatesRecoveryAsync())
             {
                 _logger.LogSetAside(_files.SetLogAside());
             }
@@ -177,7 +179,7 @@ internal sealed partial class ClusterMetadata
                 $"{_options.Address} cannot remove its copy of the log: {failure.Message}", failure);
         }
 
-        _fault = null;
+        (_fault, _hasDiverged) = (null, false);
         _logger.PartRemoved();
     }
 

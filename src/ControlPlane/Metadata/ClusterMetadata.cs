@@ -116,6 +116,7 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
             await metadata.RequireNoOutdatedAsync(cancellationToken);
             await metadata.BeginOrSuspendAsync(cancellationToken);
             metadata.Run(metadata.RetryLogAsync);
+            metadata.Run(metadata.CompareLogsAsync);
             metadata.Run(metadata.WriteBehindAsync);
             metadata.Run(metadata.FollowAsync);
             return metadata;
@@ -166,6 +167,7 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
             await ViewAsync(revision, limit, withSecrets: true, cancellationToken), _newest.Find(known)) with
         {
             IsLogLost = LogFault is { IsLost: true } ? true : null,
+            Log = revision == 0 ? _part?.Machine.Digest : null,
         };
 
     /// <summary>What another node knows, once that is newer than a revision, or after some seconds.</summary>
@@ -265,9 +267,10 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
     {
         lock (_writing)
         {
-            var view = new MetadataView(State, Voters, null);
+            var view = new MetadataView(State, Voters, null) { Applied = MarkOfLog() };
             _options.KeepLevel?.Invoke(view.State.Level);
             bool isKept = _kept is { } kept && kept.State.Revision == view.State.Revision &&
+                kept.Applied == view.Applied &&
                 kept.Voters.SequenceEqual(view.Voters, StringComparer.Ordinal);
             if (!isKept && view.State.Cluster.Length + view.Voters.Count > 0)
             {
@@ -275,6 +278,17 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
                 (_kept, _keptAt) = (view, _time.GetTimestamp());
             }
         }
+    }
+
+    // A log that does not run keeps its mark until it is removed.
+    private LogMark? MarkOfLog()
+    {
+        if (_part is { } part)
+        {
+            return new LogMark(Address, part.Log.AppliedIndex);
+        }
+
+        return _files.HasLog && _kept?.Applied is { } mark && mark.Voter == Address ? mark : null;
     }
 
     private void ThrowIfEnded() => ObjectDisposedException.ThrowIf(Volatile.Read(ref _isDisposed) != 0, this);

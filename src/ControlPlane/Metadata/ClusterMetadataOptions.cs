@@ -31,6 +31,9 @@ internal sealed record ClusterMetadataOptions
     /// <summary>Durably records the cluster's level; null for no record.</summary>
     public Action<int>? KeepLevel { get; init; }
 
+    /// <summary>Gets the evidence that the cluster has lost committed commands. Any thread.</summary>
+    public Action<string>? OnLoss { get; init; }
+
     /// <summary>Whether this node creates a new cluster. Ignored if it already knows a cluster.</summary>
     public bool IsFirst { get; init; }
 

@@ -98,7 +98,17 @@ internal sealed record MetadataView(ClusterState State, IReadOnlyList<string> Vo
     /// <summary>The level of the sender's program (<see cref="ClusterState.Level"/>).</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public int Level { get; init; }
+
+    /// <summary>In a voter's saved copy: how far its own log had come. Otherwise null.</summary>
+    public LogMark? Applied { get; init; }
 }
+
+/// <summary>
+/// The last entry that a voter's log has applied. The saved revision does not tell that, because a voter that
+/// lags also hears of newer states from other nodes.
+/// </summary>
+/// <param name="Voter">Its address; an operator may give the file to another node.</param>
+internal sealed record LogMark(string Voter, long Index);
 
 /// <summary>
 /// The client for the metadata of other nodes, which are named by address (HOST:PORT, as in

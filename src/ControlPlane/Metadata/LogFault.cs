@@ -10,7 +10,7 @@ namespace Ublk.ControlPlane.Metadata;
 internal sealed record LogFault(string Problem, bool IsLost)
 {
     public static LogFault Of(Exception failure) =>
-        new(failure.Message, failure is RaftException { Error: RaftError.Directory });
+        new(failure.Message, failure is RaftException { Error: RaftError.Directory or RaftError.Diverged });
 
     public static LogFault Missing(string path) => new($"{path} is missing", IsLost: true);
 

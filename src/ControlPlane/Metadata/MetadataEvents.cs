@@ -34,12 +34,6 @@ internal static partial class MetadataEvents
         Message = "Revision {Revision} of the metadata, made by {Leader}, has not reached this node yet")]
     public static partial void NotShown(this ILogger logger, ulong revision, string leader);
 
-    [LoggerMessage(Level = LogLevel.Error,
-        Message = "The metadata has gone back from revision {Seen} to {Found}: it was restored from a " +
-        "copy, or a disk has lost flushed data. The latest changes are lost: check that " +
-        "nodes and volumes are as they should be. Revisions continue above {Seen}")]
-    public static partial void WentBack(this ILogger logger, ulong seen, ulong found);
-
     [LoggerMessage(Level = LogLevel.Warning,
         Message = "A voter has revision {Revision} of the metadata, which is old, and the leader does not " +
         "answer")]

@@ -7,6 +7,9 @@ internal sealed record ViewReply(
     /// <summary>True from a voter whose log is damaged or missing; otherwise null.</summary>
     public bool? IsLogLost { get; init; }
 
+    /// <summary>From a running log, in a reply that was asked for at once; otherwise null.</summary>
+    public LogDigest? Log { get; init; }
+
     /// <summary>The reply, which never has secrets.</summary>
     /// <param name="known">The state that the asking node has; null if this node does not have it.</param>
     public static ViewReply Of(MetadataView view, ClusterState? known) => known is null

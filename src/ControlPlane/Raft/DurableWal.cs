@@ -31,6 +31,7 @@ internal sealed class DurableWal(
     private readonly IStateMachine _machine = machine;
     private readonly SemaphoreSlim _appending = new(1, 1);
     private volatile Exception? _cutFailure;
+    private volatile RaftException? _divergence;
 
     /// <summary>Why the log has failed; null when it has not. Costs little.</summary>
     public Exception? Failure
@@ -39,7 +40,7 @@ internal sealed class DurableWal(
         {
             // Entry 0 is always applied, and a failure comes first.
             Task probe = WaitForApplyAsync(0).AsTask();
-            return _cutFailure ?? probe.Exception?.InnerException;
+            return _divergence ?? _cutFailure ?? probe.Exception?.InnerException;
         }
     }
 
@@ -84,6 +85,37 @@ internal sealed class DurableWal(
         RaftError.Faulted,
         $"the log of the metadata in {directory.LogPath} has failed: {failure.Message}", failure);
 
+    /// <summary>The term of an entry; that of the snapshot for an entry in it.</summary>
+    public async ValueTask<long> TermAtAsync(long index, CancellationToken token)
+    {
+        if (index == 0)
+        {
+            return 0;
+        }
+
+        using LogEntryReader own = await ReadAsync(index, index, token);
+        return own[0].Term;
+    }
+
+    /// <summary>Checks, before the voter votes, that the log has not forgotten a promise.</summary>
+    /// <param name="knownIndex">An entry that it is known to have had.</param>
+    /// <exception cref="RaftException">It has.</exception>
+    public async Task RequirePromisesAsync(long knownIndex, CancellationToken token)
+    {
+        if (LastEntryIndex < knownIndex)
+        {
+            throw new RaftException(RaftError.Directory,
+                $"the log in {directory.LogPath} has lost its entries {LastEntryIndex + 1} to {knownIndex}");
+        }
+
+        // A term is stored before any entry of it, in a file that has no checksum.
+        if (((IPersistentState)this).Term < await TermAtAsync(LastEntryIndex, token))
+        {
+            throw new RaftException(
+                RaftError.Directory, $"the log in {directory.LogPath} has lost its term and its vote");
+        }
+    }
+
     // Entries from the leader.
     async ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<T>(
         ILogEntryProducer<T> entries, long startIndex, bool skipCommitted, CancellationToken token)
@@ -93,6 +125,7 @@ internal sealed class DurableWal(
         try
         {
             ThrowIfCutFailed();
+            await RequireSameHistoryAsync(received, startIndex, token);
             int known = await CountKnownAsync(received, startIndex, token);
             if (known < received.Count)
             {
@@ -179,12 +212,36 @@ internal sealed class DurableWal(
     [UnsafeAccessor(UnsafeAccessorKind.StaticField, Name = "VirtualMemoryManagementFunc")]
     private static extern ref nint Madvise([UnsafeAccessorType(SystemPageManager)] object? type);
 
+    // The library skips committed entries unseen. They differ if a majority has forgotten them.
+    private async ValueTask RequireSameHistoryAsync(
+        List<ReceivedEntry> received, long first, CancellationToken token)
+    {
+        long last = Math.Min(LastCommittedEntryIndex, first + received.Count - 1);
+        for (long index = first; index <= last && _divergence is null; index++)
+        {
+            long theirs = received[(int)(index - first)].Term, own = await TermAtAsync(index, token);
+
+            // Of an entry inside the snapshot, only the highest possible term is known.
+            if (theirs > own || (theirs < own && index >= (_machine.Snapshot?.Index ?? 0)))
+            {
+                _divergence = new RaftException(RaftError.Diverged,
+                    $"the log in {directory.LogPath} has committed entries that the leader lacks, from " +
+                    $"entry {index} to {LastCommittedEntryIndex}");
+            }
+        }
+
+        if (_divergence is { } divergence)
+        {
+            throw divergence;
+        }
+    }
+
     // The library treats a message's last entry as the end of the log, so a late or duplicate message would
     // truncate acknowledged entries. Raft truncates only if the terms conflict.
     private async ValueTask<int> CountKnownAsync(
         List<ReceivedEntry> received, long first, CancellationToken token)
     {
-        // Committed entries always match, and may exist only in the snapshot.
+        // Committed entries match, and may exist only in the snapshot.
         int known = (int)Math.Clamp(LastCommittedEntryIndex + 1 - first, 0, received.Count);
         long last = Math.Min(LastEntryIndex, first + received.Count - 1);
         if (first + known <= last)

@@ -199,6 +199,9 @@ internal sealed class RaftDirectory : IDisposable
         Need(StatePath, StateBytes);
         Need(CheckpointPath, CheckpointBytes);
         ReadThrough(LogPath);
+
+        // The library reads zeros as an older format, and as a log without entries.
+        _ = ReadCheckpoint();
     }
 
     // An error in the library may be that of a write, which a new log would not mend.

@@ -16,6 +16,8 @@ internal enum RaftError : byte
     Directory,
     /// <summary>The log has failed and accepts nothing more, until it is started again.</summary>
     Faulted,
+    /// <summary>The log has committed entries that the cluster has lost, so it cannot go on.</summary>
+    Diverged,
 }
 
 /// <summary>A failure of the log; the message says what to do.</summary>

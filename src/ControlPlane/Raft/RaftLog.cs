@@ -73,6 +73,9 @@ internal sealed partial class RaftLog : IAsyncDisposable
     /// <summary>Whether this voter takes proposals now.</summary>
     public bool IsLeader => _fault is null && !LeadershipToken().IsCancellationRequested;
 
+    /// <summary>The last entry that was applied here, which is committed and durable.</summary>
+    public long AppliedIndex => _wal.LastAppliedIndex;
+
     /// <summary>
     /// The voters, by the newest configuration that is committed here, in the order of their text; the same
     /// object until they change.
@@ -111,6 +114,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
             snapshots.Restore();
             log = new RaftLog(options, directory, voters, snapshots);
             await log._wal.InitializeAsync(cancellationToken);
+            await log._wal.RequirePromisesAsync(options.KnownIndex, cancellationToken);
             snapshots.TakeSnapshots();
             if (isNew)
             {
@@ -135,6 +139,18 @@ internal sealed partial class RaftLog : IAsyncDisposable
         if (Interlocked.Exchange(ref _isDisposed, 1) == 0)
         {
             await CloseAsync(this, _directory);
+        }
+    }
+
+    /// <summary>Ends the log for good, and completes <see cref="Faulted"/>.</summary>
+    public void Fail(Exception failure)
+    {
+        RaftException fault = failure is RaftException { Error: RaftError.Diverged } diverged
+            ? diverged : DurableWal.Failed(_directory, failure);
+        if (Interlocked.CompareExchange(ref _fault, fault, null) is null)
+        {
+            _faulted.SetResult(fault);
+            Background.Start("stop of the metadata's log", _ending.CancelAsync());
         }
     }
 
@@ -203,16 +219,6 @@ internal sealed partial class RaftLog : IAsyncDisposable
         catch (Exception failure) when (!_ending.IsCancellationRequested)
         {
             Fail(failure);
-        }
-    }
-
-    private void Fail(Exception failure)
-    {
-        RaftException fault = DurableWal.Failed(_directory, failure);
-        if (Interlocked.CompareExchange(ref _fault, fault, null) is null)
-        {
-            _faulted.SetResult(fault);
-            Background.Start("stop of the metadata's log", _ending.CancelAsync());
         }
     }
 

@@ -61,6 +61,9 @@ internal sealed record RaftLogOptions
     /// </summary>
     public IReadOnlyList<EndPoint> KnownVoters { get; init; } = [];
 
+    /// <summary>An entry that this directory's log is known to have had. Without it, it is damaged.</summary>
+    public long KnownIndex { get; init; }
+
     /// <summary>This node's certificate and trust; null for no TLS, in tests.</summary>
     public TlsOptions? Tls { get; init; }
 

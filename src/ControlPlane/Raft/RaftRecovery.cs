@@ -69,7 +69,7 @@ internal static class RaftRecovery
             {
                 await wal.InitializeAsync(cancellationToken);
                 extent = new Extent(
-                    await LastTermAsync(wal, cancellationToken), wal.LastEntryIndex,
+                    await wal.TermAtAsync(wal.LastEntryIndex, cancellationToken), wal.LastEntryIndex,
                     wal.LastCommittedEntryIndex, [.. voters.Voters.Members]);
                 if (machine is not null)
                 {
@@ -94,25 +94,6 @@ internal static class RaftRecovery
         }
 
         return extent;
-    }
-
-    private static async Task<long> LastTermAsync(DurableWal wal, CancellationToken cancellationToken)
-    {
-        if (wal.LastEntryIndex == 0)
-        {
-            return 0;
-        }
-
-        WriteAheadLog.LogEntryReader reader = await wal.ReadAsync(
-            wal.LastEntryIndex, wal.LastEntryIndex, cancellationToken);
-        try
-        {
-            return reader[0].Term;
-        }
-        finally
-        {
-            reader.Dispose();
-        }
     }
 
     // The machine already has the committed entries. Applies the rest without writing anything.
@@ -149,7 +130,8 @@ internal static class RaftRecovery
     {
         long last = wal.LastEntryIndex;
         IPersistentState state = wal;
-        await state.UpdateTermAsync(state.Term + TermStep, true, cancellationToken);
+        long term = Math.Max(state.Term, await wal.TermAtAsync(last, cancellationToken));
+        await state.UpdateTermAsync(term + TermStep, true, cancellationToken);
         _ = await state.IncrementTermAsync(ClusterMemberId.FromEndPoint(self), cancellationToken);
         _ = await wal.CommitAsync(last, cancellationToken);
         await wal.WaitForApplyAsync(last, cancellationToken);

@@ -210,7 +210,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         }
 
         arrival.Announce(before);
-        metadata = await StartMetadataAsync(directory, settings, credentials, peers, before, time, log);
+        metadata = await StartMetadataAsync(directory, settings, credentials, peers, before, context, log);
         NodeLives lives = NodeLives.Begin(directory);
         bool isWitness = metadata.State.Node(identity.Node) is { IsWitness: true };
         var disks = new NodeDisks(directory, Known, settings.Pacing == OnOff.On, time)
@@ -332,7 +332,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
 
     private static async Task<ClusterMetadata> StartMetadataAsync(
         NodeDirectory directory, NodeSettings settings, NodeCredentials credentials, PeerClients peers,
-        MetadataView? known, TimeProvider time, ILogger log)
+        MetadataView? known, NodeContext context, ILogger log)
     {
         string address = directory.Identity!.Address;
         string current = peers.Addresses.Of(directory.Identity.Node, address).Address;
@@ -349,7 +349,8 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
                 KeepLevel = directory.KeepLevel,
                 IsFirst = first is not null,
                 Fetched = known,
-                Time = time,
+                OnLoss = TellOfLoss,
+                Time = context.Time,
                 Logger = log,
             },
             peers, CancellationToken.None));
@@ -360,6 +361,15 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         }
 
         return metadata;
+
+        void TellOfLoss(string evidence)
+        {
+            var note = new ControlNote(EventKinds.MetadataCommandsLost, directory.Identity.Name,
+                $"the metadata has lost changes: {evidence}. A voter was restored from a copy, or its disk " +
+                "has lost flushed data. Check that nodes and volumes are as they should be: qublk status");
+            context.Events.Add(note.Kind, note.Subject, note.Text);
+            ControlLog.Noted(log, note);
+        }
     }
 
     private static async Task FoundAsync(ClusterMetadata metadata, MakeCluster first)

@@ -48,7 +48,7 @@ internal sealed class ExpiredCertificateRenewal(
         if (best.View is { } view && view.State.Cluster == self.Cluster &&
             view.State.Revision > (known?.State.Revision ?? 0))
         {
-            files.WriteView(view);
+            files.WriteView(view with { Applied = files.ReadViewIfSound()?.Applied });
         }
 
         return true;

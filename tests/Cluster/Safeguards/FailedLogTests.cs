@@ -216,6 +216,94 @@ public sealed class FailedLogTests
         });
     }
 
+    [Theory]
+    [InlineData("log/checkpoint", "checkpoint is damaged")]
+    [InlineData("log/state", "has lost its term")]
+    [InlineData(null, "has lost its entries")]
+    public async Task AVoterThatHasLostAPromiseElectsNobody(string? zeroed, string problem)
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode alpha, TestNode beta, TestNode gamma) = (cluster.Alpha, cluster.Beta, cluster.Gamma);
+            string older = await CommitWithoutBetaAsync(cluster);
+            if (zeroed is null)
+            {
+                Directory.Delete(LogOf(gamma), recursive: true);
+                Directory.Move($"{older}/raft", LogOf(gamma));
+            }
+            else
+            {
+                string file = Path.Combine(LogOf(gamma), zeroed);
+                await File.WriteAllBytesAsync(file, new byte[new FileInfo(file).Length]);
+            }
+
+            await Task.WhenAll(beta.StartAsync(), gamma.StartAsync());
+            Assert.Contains(problem, (await gamma.DoAsync("status")).Output);
+            await alpha.StartAsync();
+            await UntilRepairedAsync(gamma);
+            foreach (TestNode node in cluster.Nodes)
+            {
+                await TestCluster.UntilChangedAsync(node);
+                Assert.True(IsCordoned(await node.StatusAsync()), node.Name);
+            }
+        });
+    }
+
+    // Nothing tells a voter that its whole directory is an older copy.
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public async Task AVoterWithCommandsThatTheLeaderLacksSaysSoAndIsRepaired(int termsAhead)
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode alpha, TestNode beta, TestNode gamma) = (cluster.Alpha, cluster.Beta, cluster.Gamma);
+            string older = await CommitWithoutBetaAsync(cluster);
+            Directory.Delete($"{gamma.Data}/metadata", recursive: true);
+            Directory.Move(older, $"{gamma.Data}/metadata");
+            await Task.WhenAll(beta.StartAsync(), gamma.StartAsync());
+            await TestCluster.UntilChangedAsync(beta);
+            while (TermOf(beta) < TermOf(alpha) + termsAhead)
+            {
+                await RestartAsync(await cluster.LeaderAsync(beta), () => { });
+                await TestCluster.UntilChangedAsync(beta);
+            }
+
+            // In the same term, alpha takes only entries beyond its own.
+            for (int change = 0; change < 5; change++)
+            {
+                await TestCluster.UntilChangedAsync(beta);
+            }
+
+            await alpha.StartAsync();
+            await alpha.UntilLoggedAsync("metadata-commands-lost");
+            await UntilRepairedAsync(alpha);
+            await TestCluster.UntilChangedAsync(alpha);
+            Assert.False(IsCordoned(await alpha.StatusAsync()));
+            Assert.True(File.Exists($"{LogOf(alpha)}.old-1/log/data/0"));
+        });
+    }
+
+    [Fact]
+    public async Task AnOnlyVoterThatHasLostCommandsRaisesAnEvent()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode voter = cluster.Alpha;
+            string older = await CopyMetadataAsync(voter);
+            await TestCluster.UntilChangedAsync(voter);
+            await RestartAsync(voter, () =>
+            {
+                Directory.Delete(LogOf(voter), recursive: true);
+                Directory.Move($"{older}/raft", LogOf(voter));
+            });
+            await voter.UntilPrintedAsync("events --since 1h --json", "metadata-commands-lost");
+        });
+    }
+
     [Fact]
     public async Task ARepairThatFailsHalfWayIsStillReported()
     {
@@ -250,6 +338,35 @@ public sealed class FailedLogTests
         File.Delete(path);
         _ = File.CreateSymbolicLink(path, "/proc/self/mem");
     }
+
+    private static async Task<string> CopyMetadataAsync(TestNode node)
+    {
+        string copy = Path.Combine(Path.GetDirectoryName(node.Data)!, "older");
+        await node.TerminateAsync();
+        await Qublk.ToolAsync("cp", "-a", Path.Combine(node.Data, "metadata"), copy);
+        await node.StartAsync();
+        return copy;
+    }
+
+    // Only alpha and gamma learn that beta is cordoned. Stops all, and returns gamma's metadata from before.
+    private static async Task<string> CommitWithoutBetaAsync(TestCluster cluster)
+    {
+        await TestCluster.UntilChangedAsync(cluster.Beta);
+        await Task.WhenAll(cluster.Alpha.TerminateAsync(), cluster.Beta.TerminateAsync());
+        string older = await CopyMetadataAsync(cluster.Gamma);
+        await cluster.Alpha.StartAsync();
+        await TestCluster.UntilChangedAsync(cluster.Gamma);
+        await cluster.Gamma.DoAsync("node", "cordon", "beta");
+        await TestCluster.UntilAsync(cluster.Alpha, IsCordoned, "beta is cordoned");
+        await Task.WhenAll(cluster.Alpha.TerminateAsync(), cluster.Gamma.TerminateAsync());
+        return older;
+    }
+
+    private static long TermOf(TestNode node) =>
+        BitConverter.ToInt64(File.ReadAllBytes($"{LogOf(node)}/log/state").AsSpan(^sizeof(long)));
+
+    private static bool IsCordoned(JsonElement status) => status.GetProperty("nodes").EnumerateArray().Any(
+        node => node.GetProperty("standing").GetString() == "cordoned");
 
     private static void FlipBit(TestNode node)
     {
