@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Ublk.Common;
 using Ublk.ControlPlane.Raft;
 using Ublk.Wire;
 
@@ -146,16 +147,22 @@ internal sealed class VoterReconciler : IAsyncDisposable
         {
             await _metadata.ChangeVotersAsync(step, cancellationToken);
         }
-        catch (Exception failure) when (step.Joining is [var joining] &&
-            failure is MetadataException or RaftException { Error: RaftError.Membership })
+        catch (Exception failure) when (BlamedFor(failure) is { } joining)
         {
             // The next attempt must not wait for the same node again.
-            _watch.Fail(joining, hasLeftTwo: _metadata.Voters.Count < VoterPlan.Three);
+            _watch.Fail(joining, hasLeftTwo: _metadata.Voters.Count == 2);
             throw;
         }
 
         IReadOnlyList<string> voters = _metadata.Voters;
         _logger.VotersChanged(step.Kind, voters);
+
+        string? BlamedFor(Exception failure) => (failure, step.Joining) switch
+        {
+            (RaftException { Joining: { } voter }, _) => NodePorts.OfLog(voter),
+            (MetadataException or RaftException { Error: RaftError.Membership }, [var only]) => only,
+            _ => null,
+        };
     }
 
     private async Task DismissGuestsAsync(CancellationToken ending)

@@ -33,6 +33,9 @@ internal sealed class DurableWal(
     private volatile Exception? _cutFailure;
     private volatile RaftException? _divergence;
 
+    /// <summary>Called on the leader when a follower has taken a message, and lacks more.</summary>
+    public Action? Backlogged { get; set; }
+
     /// <summary>Why the log has failed; null when it has not. Costs little.</summary>
     public Exception? Failure
     {
@@ -116,6 +119,27 @@ internal sealed class DurableWal(
         }
     }
 
+    /// <summary>Copies the first message of a range: the snapshot, or else some entries.</summary>
+    public async ValueTask<(ISnapshot? Snapshot, List<ReceivedEntry> Entries)> ReadMessageAsync(
+        long first, long last, CancellationToken token)
+    {
+        using LogEntryReader own =
+            await ReadAsync(first, Math.Min(last, first + RaftLogOptions.MessageEntries - 1), token);
+        if (own.Count > 0 && own[0].IsSnapshot)
+        {
+            return (_machine.Snapshot, []);
+        }
+
+        List<ReceivedEntry> entries = [];
+        for (int bytes = 0; entries.Count < own.Count && bytes < RaftLogOptions.MessageBytes;)
+        {
+            entries.Add(await ReceivedEntry.OfAsync(own[entries.Count], token));
+            bytes += entries[^1].Content.Length;
+        }
+
+        return (null, entries);
+    }
+
     // Entries from the leader.
     async ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<T>(
         ILogEntryProducer<T> entries, long startIndex, bool skipCommitted, CancellationToken token)
@@ -138,7 +162,7 @@ internal sealed class DurableWal(
         }
 
         // Flush even for a message without entries: its reply acknowledges all earlier entries.
-        await FlushAsync(token);
+        await FlushInTimeAsync(token);
     }
 
     // A snapshot from the leader.
@@ -150,7 +174,7 @@ internal sealed class DurableWal(
         {
             if (entry.IsSnapshot)
             {
-                await FlushAsync(token);
+                await FlushInTimeAsync(token);
                 await Task.Delay(s_flusherPause, time, token);
             }
 
@@ -163,7 +187,7 @@ internal sealed class DurableWal(
 
         if (!entry.IsSnapshot)
         {
-            await FlushAsync(token);
+            await FlushInTimeAsync(token);
         }
     }
 
@@ -189,28 +213,56 @@ internal sealed class DurableWal(
         }
     }
 
-    // The leader reads entries in order to send them, and gets the follower's reply as the result. A follower
-    // rejects a snapshot that it has already, as after a lost reply, and the library would send it for ever.
+    // The leader reads entries in order to send them, and gets the follower's reply as the result.
     async ValueTask<TResult> IAuditTrail<IRaftLogEntry>.ReadAsync<TResult>(
         ILogEntryConsumer<IRaftLogEntry, TResult> reader, long startIndex, long endIndex,
         CancellationToken token)
     {
-        bool isSnapshot = startIndex <= _machine.Snapshot?.Index;
-        TResult result = await ReadAsync(reader, startIndex, endIndex, token);
-        if (isSnapshot &&
-            result is Result<ReplicationStatus> { Value.Result: HeartbeatResult.Rejected } reply &&
-            reply.Term <= ((IPersistentState)this).Term)
+        if (reader is ILogEntryConsumer<IRaftLogEntry, Result<ReplicationStatus>> sender)
         {
-            // This counts for no majority, and the next message compares the logs.
-            ReplicationStatus installed = reply.Value with { Result = HeartbeatResult.Replicated };
-            return (TResult)(object)(reply with { Value = installed });
+            Result<ReplicationStatus> reply = await SendAsync(sender, startIndex, endIndex, token);
+            return (TResult)(object)reply;
         }
 
-        return result;
+        return await ReadAsync(reader, startIndex, endIndex, token);
     }
 
     [UnsafeAccessor(UnsafeAccessorKind.StaticField, Name = "VirtualMemoryManagementFunc")]
     private static extern ref nint Madvise([UnsafeAccessorType(SystemPageManager)] object? type);
+
+    // The library would send all that a follower lacks at once.
+    private async ValueTask<Result<ReplicationStatus>> SendAsync(
+        ILogEntryConsumer<IRaftLogEntry, Result<ReplicationStatus>> sender, long first, long last,
+        CancellationToken token)
+    {
+        (ISnapshot? snapshot, List<ReceivedEntry> entries) = await ReadMessageAsync(first, last, token);
+        Result<ReplicationStatus> reply;
+        if (snapshot is null)
+        {
+            reply = await sender.ReadAsync<ReceivedEntry, List<ReceivedEntry>>(entries, null, token);
+            if (reply.Value.IsAccepted && first + entries.Count <= last)
+            {
+                Backlogged?.Invoke();
+            }
+
+            return reply;
+        }
+
+        // A follower rejects a snapshot that it has already, as after a lost reply, and the library would
+        // send it for ever. Taking that for an installation counts for no majority, and the next message
+        // compares the logs.
+        reply = await sender.ReadAsync<ISnapshot, ISnapshot[]>([snapshot], snapshot.Index, token);
+        return reply.Value.Result == HeartbeatResult.Rejected && reply.Term <= ((IPersistentState)this).Term
+            ? reply with { Value = reply.Value with { Result = HeartbeatResult.Replicated } } : reply;
+    }
+
+    // A follower begins no election, and answers nothing else, while it waits for its disk.
+    private async Task FlushInTimeAsync(CancellationToken token)
+    {
+        using var late = CancellationTokenSource.CreateLinkedTokenSource(token);
+        late.CancelAfter(RaftLogOptions.DiskLimit);
+        await FlushAsync(late.Token);
+    }
 
     // The library skips committed entries unseen. They differ if a majority has forgotten them.
     private async ValueTask RequireSameHistoryAsync(
@@ -264,7 +316,7 @@ internal sealed class DurableWal(
         if (first <= LastEntryIndex)
         {
             // After the replacement, the library assumes that all earlier entries are durable.
-            await FlushAsync(token);
+            await FlushInTimeAsync(token);
             cut = () => CutBehind(first - 1);
         }
 

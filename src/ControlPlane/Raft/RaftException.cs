@@ -33,6 +33,9 @@ internal sealed class RaftException(RaftError error, string message, Exception? 
     /// <summary>With <see cref="RaftError.NotLeader"/>: the leader, if known; otherwise null.</summary>
     public EndPoint? Leader { get; private init; }
 
+    /// <summary>With <see cref="RaftError.Membership"/>: the voter that could not be added, if any.</summary>
+    public EndPoint? Joining { get; init; }
+
     /// <summary>Nothing was done here.</summary>
     /// <param name="leader">The leader; null if unknown.</param>
     public static RaftException NotLeader(EndPoint? leader) => new(

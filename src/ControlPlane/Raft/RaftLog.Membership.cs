@@ -1,5 +1,4 @@
 using System.Net;
-using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
 using Ublk.Common;
 
@@ -8,20 +7,20 @@ namespace Ublk.ControlPlane.Raft;
 /// <summary>
 /// There are one or three voters. The library decides that an entry is committed from the replies received so
 /// far, which is correct only for up to three voters and risky while they change. So no proposal runs during
-/// a change, and two voters exist only between the two steps of one operation. An interruption leaves two,
-/// and neither may be lost until the operation is repeated or undone.
+/// a step, and two voters exist only between the two steps of one operation. An interruption leaves two, and
+/// neither may be lost until the operation is repeated or undone. A new voter gets the log before its step,
+/// while proposals go on. One operation at a time.
 /// </summary>
 internal sealed partial class RaftLog
 {
-    // Attempts to notify a voter of a change; after that it learns from a later heartbeat.
-    private const int TellAttempts = 10;
+    // The library's own rounds for a voter that has caught up, during which proposals wait.
+    private const int WarmupRounds = 4;
 
     // Attempts to add a voter that does not catch up. A briefly busy host is no reason to leave two voters,
     // of which neither may be lost.
     private const int AddAttempts = 5;
 
     private static readonly TimeSpan s_followPeriod = TimeSpan.FromMilliseconds(10);
-    private static readonly TimeSpan s_addPause = TimeSpan.FromMilliseconds(200);
 
     /// <summary>
     /// Grows from one voter to three, or resumes that. Leader only. Both new voters must be running.
@@ -35,8 +34,8 @@ internal sealed partial class RaftLog
     /// </exception>
     public Task GrowToThreeAsync(
         EndPoint second, EndPoint third, CancellationToken cancellationToken = default) =>
-        HoldAsync(
-            async voters =>
+        ChangeAsync(
+            async (voters, lead) =>
             {
                 EndPoint[] wanted = [HostPort.Normalize(second), HostPort.Normalize(third)];
                 EndPoint[] missing = [.. wanted.Distinct().Except(voters)];
@@ -46,9 +45,10 @@ internal sealed partial class RaftLog
                     throw Refused($"with {Describe(voters)} this does not make three voters");
                 }
 
+                await Task.WhenAll(missing.Select(voter => CatchUpAsync(voter, lead)));
                 foreach (EndPoint voter in missing)
                 {
-                    await AddAsync(voter, cancellationToken);
+                    await AddAsync(voter, lead);
                 }
             },
             cancellationToken);
@@ -71,8 +71,8 @@ internal sealed partial class RaftLog
     public Task ReplaceVoterAsync(
         EndPoint lost, EndPoint replacement, Func<Task>? prepare = null,
         CancellationToken cancellationToken = default) =>
-        HoldAsync(
-            async voters =>
+        ChangeAsync(
+            async (voters, lead) =>
             {
                 EndPoint from = HostPort.Normalize(lost);
                 EndPoint to = HostPort.Normalize(replacement);
@@ -87,25 +87,30 @@ internal sealed partial class RaftLog
                         $"{to} cannot take the place of {from}");
                 }
 
+                if (canBegin && prepare is null)
+                {
+                    await CatchUpAsync(to, lead);
+                }
+
                 if (canBegin)
                 {
-                    await RequireFollowerAsync(from, cancellationToken);
-                    await RemoveAsync(from, cancellationToken);
+                    await RequireFollowerAsync(from, lead);
+                    await RemoveAsync(from, lead);
                 }
 
                 if (!isDone)
                 {
                     await (prepare?.Invoke() ?? Task.CompletedTask);
-                    await AddAsync(to, cancellationToken);
+                    await AddAsync(to, lead);
                 }
             },
             cancellationToken);
 
     /// <summary>Adds the third voter after an interrupted operation left two. Leader only.</summary>
     /// <exception cref="RaftException">As with <see cref="GrowToThreeAsync"/>.</exception>
-    public Task AddVoterAsync(EndPoint voter, CancellationToken cancellationToken = default) => HoldAsync(
-        voters => voters.Count == 2 && !voters.Contains(HostPort.Normalize(voter))
-            ? AddAsync(HostPort.Normalize(voter), cancellationToken)
+    public Task AddVoterAsync(EndPoint voter, CancellationToken cancellationToken = default) => ChangeAsync(
+        (voters, lead) => voters.Count == 2 && !voters.Contains(HostPort.Normalize(voter))
+            ? AddAsync(HostPort.Normalize(voter), lead)
             : throw Refused($"a single voter can only be added to two, but there are {Describe(voters)}; " +
                 "grow from one voter to three in one operation"),
         cancellationToken);
@@ -113,10 +118,11 @@ internal sealed partial class RaftLog
     /// <summary>Removes the second voter after an interrupted operation left two. Leader only.</summary>
     /// <param name="voter">The other voter, reachable; its directory is to be wiped.</param>
     /// <exception cref="RaftException">As with <see cref="GrowToThreeAsync"/>.</exception>
-    public Task RemoveVoterAsync(EndPoint voter, CancellationToken cancellationToken = default) => HoldAsync(
-        voters => voters.Count == 2 && voters.Contains(HostPort.Normalize(voter)) &&
+    public Task RemoveVoterAsync(
+        EndPoint voter, CancellationToken cancellationToken = default) => ChangeAsync(
+        (voters, lead) => voters.Count == 2 && voters.Contains(HostPort.Normalize(voter)) &&
             !HostPort.Normalize(voter).Equals(_options.Self)
-            ? RemoveAsync(HostPort.Normalize(voter), cancellationToken)
+            ? RemoveAsync(HostPort.Normalize(voter), lead)
             : throw Refused($"only the follower of two voters can leave; there are {Describe(voters)}; " +
                 "with three voters, replace one instead"),
         cancellationToken);
@@ -126,23 +132,35 @@ internal sealed partial class RaftLog
 
     private static RaftException Refused(string why) => new(RaftError.Membership, why);
 
-    // Waits for proposals in flight, and blocks new ones.
-    private async Task HoldAsync(
-        Func<IReadOnlyList<EndPoint>, Task> change, CancellationToken cancellationToken)
+    // All steps of a change belong to one leadership, so the voters change in no other way meanwhile.
+    private async Task ChangeAsync(
+        Func<IReadOnlyList<EndPoint>, Leadership, Task> change, CancellationToken cancellationToken)
     {
-        await _gate.EnterWriteLockAsync(cancellationToken);
         bool hasBegun = false;
         try
         {
-            (_, CancellationToken leadership) = await LeadAsync(cancellationToken);
+            Leadership lead = await LeadAsync(cancellationToken);
+            using var both = CancellationTokenSource.CreateLinkedTokenSource(
+                cancellationToken, lead.Token, _ending.Token);
             await BarrierAsync(cancellationToken);
-            hasBegun = !leadership.IsCancellationRequested;
-            await change(Voters);
+            hasBegun = !lead.Token.IsCancellationRequested;
+            await change(Voters, lead with { Token = both.Token });
         }
         catch (Exception failure) when (failure is not (RaftException or ArgumentException) &&
             !cancellationToken.IsCancellationRequested)
         {
             throw Explain(failure) ?? FailureOfChange(failure, hasBegun);
+        }
+    }
+
+    // Waits for proposals in flight, and blocks new ones.
+    private async Task HoldAsync(Func<Task> step, Leadership lead)
+    {
+        await _gate.EnterWriteLockAsync(lead.Token);
+        try
+        {
+            await BarrierAsync(lead.Token);
+            await step();
         }
         finally
         {
@@ -160,84 +178,73 @@ internal sealed partial class RaftLog
         return hasBegun ? RaftException.OutcomeUnknown(failure) : RaftException.NotLeader(Leader);
     }
 
-    private async Task AddAsync(EndPoint voter, CancellationToken cancellationToken)
+    private static RaftException NotFollowing(EndPoint voter) => new(
+        RaftError.Membership,
+        $"{voter} does not follow: it must be running, with an empty directory, and reachable")
     {
-        for (int attempt = 1; !await _raft.AddMemberAsync(voter, cancellationToken) &&
-            !_voters.Voters.Members.Contains(voter); attempt++)
+        Joining = voter,
+    };
+
+    private async Task CatchUpAsync(EndPoint voter, Leadership lead)
+    {
+        if (!await _followers.CatchUpAsync(voter, lead))
         {
-            ThrowIfEnded();
+            throw NotFollowing(voter);
+        }
+    }
+
+    private async Task AddAsync(EndPoint voter, Leadership lead)
+    {
+        for (int attempt = 0; !Voters.Contains(voter); attempt++)
+        {
             if (attempt == AddAttempts)
             {
-                throw Refused(
-                    $"{voter} does not follow: it must be running, with an empty directory, and reachable");
+                throw NotFollowing(voter);
             }
 
-            await Task.Delay(s_addPause, _options.Time, cancellationToken);
+            await CatchUpAsync(voter, lead);
+            await HoldAsync(
+                async () =>
+                {
+                    if (await _raft.AddMemberAsync(voter, lead.Token))
+                    {
+                        await FollowedAsync(voter, isMember: true, lead);
+                    }
+                },
+                lead);
         }
-
-        await FollowedAsync(voter, isMember: true, cancellationToken);
     }
 
-    private async Task RemoveAsync(EndPoint voter, CancellationToken cancellationToken)
-    {
-        _ = await _raft.RemoveMemberAsync(voter, cancellationToken);
-        await FollowedAsync(voter, isMember: false, cancellationToken);
-    }
+    private Task RemoveAsync(EndPoint voter, Leadership lead) => HoldAsync(
+        async () =>
+        {
+            _ = await _raft.RemoveMemberAsync(voter, lead.Token);
+            await FollowedAsync(voter, isMember: false, lead);
+        },
+        lead);
 
     // A voter that is alive can commit its own removal, and leave the leader with one that is not.
-    private async Task RequireFollowerAsync(EndPoint leaving, CancellationToken cancellationToken)
+    private async Task RequireFollowerAsync(EndPoint leaving, Leadership lead)
     {
-        (long term, _) = await LeadAsync(cancellationToken);
         RaftClusterMember staying =
             _raft.Members.First(member => member.IsRemote && !member.EndPoint.Equals(leaving));
-        if (!await TellVoterAsync(staying, term, cancellationToken))
+        if (!await _followers.TellAsync(staying, lead))
         {
             throw Refused($"{leaving} stays a voter, because {staying.EndPoint} does not follow the log");
         }
     }
 
     // The library activates a committed configuration with a delay.
-    private async Task FollowedAsync(EndPoint voter, bool isMember, CancellationToken cancellationToken)
+    private async Task FollowedAsync(EndPoint voter, bool isMember, Leadership lead)
     {
         while (_raft.Members.Any(member => member.EndPoint.Equals(voter)) != isMember)
         {
-            ThrowIfEnded();
-            await Task.Delay(s_followPeriod, _options.Time, cancellationToken);
+            await Task.Delay(s_followPeriod, _options.Time, lead.Token);
         }
 
         // A voter uses a configuration once it learns that it is committed. If the leader were lost before
         // that, the others would keep asking the old voters, whose votes may not be enough.
-        (long term, _) = await LeadAsync(cancellationToken);
         _ = await Task.WhenAll(_raft.Members.Where(member => member.IsRemote)
-            .Select(member => TellVoterAsync(member, term, cancellationToken)));
-    }
-
-    // The library's rounds end once a majority replies. Our own heartbeat checks a specific voter: it is
-    // accepted only if the voter has the last committed entry, which is of this leader's term.
-    private async Task<bool> TellVoterAsync(
-        IRaftClusterMember voter, long term, CancellationToken cancellationToken)
-    {
-        long committed = _wal.LastCommittedEntryIndex;
-        for (int attempt = 0; attempt < TellAttempts; attempt++)
-        {
-            await _raft.ForceReplicationAsync(cancellationToken);
-            try
-            {
-                Result<ReplicationStatus> answer = await voter
-                    .AppendEntriesAsync<EmptyLogEntry, EmptyLogEntry[]>(
-                        term, [], committed, term, committed, cancellationToken);
-                if (answer.Value.Result is
-                    HeartbeatResult.Replicated or HeartbeatResult.ReplicatedWithLeaderTerm)
-                {
-                    return true;
-                }
-            }
-            catch (MemberUnavailableException)
-            {
-                await Task.Delay(s_addPause, _options.Time, cancellationToken);
-            }
-        }
-
-        return false;
+            .Select(member => _followers.TellAsync(member, lead)));
     }
 }

@@ -91,7 +91,7 @@ internal sealed partial class RaftLog
         // If the entry was applied, the command succeeded, whatever ended the wait.
         if (proposal.Answer is { } answer)
         {
-            Background.Start("report of a commit", TellCommittedAsync(), _ending.Token);
+            StartRound();
             return answer;
         }
 
@@ -105,9 +105,11 @@ internal sealed partial class RaftLog
         throw Explain(failure) ?? RaftException.OutcomeUnknown(failure);
     }
 
-    // Followers learn of a commit with the next message. Without this, that is a heartbeat half an election
-    // timeout later, and a request made through a follower would wait for it.
-    private async Task TellCommittedAsync()
+    // Followers get a commit, or the rest of a backlog, with the next message. Without this, that is a
+    // heartbeat half an election timeout later, and a request made through a follower would wait for it.
+    private void StartRound() => Background.Start("round of the metadata's log", RoundAsync(), _ending.Token);
+
+    private async Task RoundAsync()
     {
         try
         {
@@ -120,12 +122,10 @@ internal sealed partial class RaftLog
     }
 
     // The term and the token of this voter's leadership, once its first entry is applied.
-    private async Task<(long Term, CancellationToken Leadership)> LeadAsync(
-        CancellationToken cancellationToken)
+    private async Task<Leadership> LeadAsync(CancellationToken cancellationToken)
     {
         ThrowIfEnded();
-        CancellationToken leadership = LeadershipToken();
-        if (leadership.IsCancellationRequested && _raft.Leader is { IsRemote: false })
+        if (LeadershipToken().IsCancellationRequested && _raft.Leader is { IsRemote: false })
         {
             // Elected but not ready yet; a leader that cannot become ready soon steps down.
             using var limit = new CancellationTokenSource(_options.RequestTimeout, _options.Time);
@@ -134,7 +134,6 @@ internal sealed partial class RaftLog
             try
             {
                 _ = await _raft.WaitForLeadershipAsync(both.Token);
-                leadership = LeadershipToken();
             }
             catch (Exception failure) when (!cancellationToken.IsCancellationRequested)
             {
@@ -142,10 +141,15 @@ internal sealed partial class RaftLog
             }
         }
 
+        return Leading() ?? throw RaftException.NotLeader(Leader);
+    }
+
+    private Leadership? Leading()
+    {
         // Read the term before checking the token: it is that leadership's term while the token is valid.
+        CancellationToken leadership = LeadershipToken();
         long term = Volatile.Read(ref _ownTerm);
-        return leadership.IsCancellationRequested ? throw RaftException.NotLeader(Leader)
-            : (term, leadership);
+        return leadership.IsCancellationRequested ? null : new Leadership(term, leadership);
     }
 
     private CancellationToken LeadershipToken()

@@ -25,6 +25,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
     private readonly DurableWal _wal;
     private readonly RaftCluster _raft;
     private readonly RaftTransport _transport;
+    private readonly FollowerCalls _followers;
     private readonly AsyncReaderWriterLock _gate = new();
     private readonly TaskCompletionSource<RaftException> _faulted =
         new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -41,7 +42,9 @@ internal sealed partial class RaftLog : IAsyncDisposable
         _options = options;
         _directory = directory;
         _voters = voters;
-        _transport = new RaftTransport(options, LimitOf);
+
+        // A new leader's first round waits for every voter, also for a former leader whose disk hangs.
+        _transport = new RaftTransport(options, LimitOf) { WaitsForDisks = () => IsLeader };
         _wal = DurableWal.Open(directory, machine, options.Time);
         _raft = new RaftCluster(new RaftCluster.CustomTransportConfiguration(
             options.ListenAt, _transport, _transport)
@@ -52,13 +55,16 @@ internal sealed partial class RaftLog : IAsyncDisposable
             LowerElectionTimeout = (int)options.ElectionTimeout.TotalMilliseconds,
             UpperElectionTimeout = (int)options.ElectionTimeout.TotalMilliseconds + ElectionChanceMs,
             HeartbeatThreshold = RaftLogOptions.HeartbeatPeriod / options.ElectionTimeout,
-            RequestTimeout = options.RequestTimeout,
+            RequestTimeout = RaftLogOptions.TransferLimit,
+            WarmupRounds = WarmupRounds,
             ConnectTimeout = options.ConnectTimeout,
         })
         {
             AuditTrail = _wal,
         };
         _raft.LeaderChanged += OnLeaderChanged;
+        _followers = new FollowerCalls(_raft, _wal, voters, options.Time);
+        _wal.Backlogged = StartRound;
     }
 
     /// <summary>

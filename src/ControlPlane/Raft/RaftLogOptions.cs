@@ -20,6 +20,27 @@ internal sealed record RaftLogOptions
     /// </summary>
     public const long SnapshotInterval = 10_000;
 
+    /// <summary>A message to a follower ends with the entry that reaches this size, 256 KiB.</summary>
+    internal const int MessageBytes = 256 << 10;
+
+    /// <summary>Most entries of a message: the follower makes one durable write for every 64.</summary>
+    internal const int MessageEntries = 1024;
+
+    /// <summary>A message gets the time that it needs at this rate, 256 kbit/s.</summary>
+    internal const double SlowestBytesPerSecond = 32_000;
+
+    /// <summary>
+    /// How long a voter may wait for its disk: for the four durable writes that an entry may have to await,
+    /// at 2 s each. After that a follower counts as absent, and a leader lets the others elect another.
+    /// </summary>
+    internal static readonly TimeSpan DiskLimit = TimeSpan.FromSeconds(10);
+
+    /// <summary>
+    /// The library's limit of a whole request: enough for the largest snapshot at 1 Mbit/s. The limits that
+    /// matter are those of <see cref="RequestStream"/> and <see cref="ReplyStream"/>.
+    /// </summary>
+    internal static readonly TimeSpan TransferLimit = TimeSpan.FromMinutes(10);
+
     /// <summary>The leader's heartbeat interval.</summary>
     internal static readonly TimeSpan HeartbeatPeriod = TimeSpan.FromMilliseconds(600);
 
@@ -91,7 +112,7 @@ internal sealed record RaftLogOptions
     /// How long a voter may take to reply to a request. Must be below <see cref="ElectionTimeout"/>: a
     /// candidate waits for every voter and gives up after that time, so a hung voter would prevent any
     /// election. It must not be too short either, because a leader steps down after one round without a
-    /// majority.
+    /// majority. Entries and snapshots get longer (<see cref="RequestStream"/>).
     /// </summary>
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.FromSeconds(1);
 

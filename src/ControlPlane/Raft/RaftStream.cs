@@ -1,17 +1,13 @@
 namespace Ublk.ControlPlane.Raft;
 
-/// <summary>A stream between voters that is usable after its handshake, and has a time limit.</summary>
-/// <param name="handshake">Completes when the connection can be used.</param>
-/// <param name="limit">The longest read or write. The library sets none for a custom transport.</param>
-/// <param name="renew">
-/// Called before each further request: a new connection if the peer has closed this one, otherwise null.
-/// </param>
-internal sealed class RaftStream(
-    Stream inner, Task handshake, Func<TimeSpan> limit, Func<CancellationToken, Task<Stream?>>? renew = null)
-    : Stream
+/// <summary>
+/// One end of a connection between voters, on which requests and replies alternate. The library has one time
+/// limit for all requests, so each end sets its own by the first byte, which is the kind of the request.
+/// </summary>
+internal abstract class RaftStream(Stream inner) : Stream
 {
-    private Stream _inner = inner;
-    private bool _hasRead;
+    // The library's kinds of requests, in the pinned version.
+    protected const byte AppendEntries = 4, InstallSnapshot = 5, GetMetadata = 6;
 
     public override bool CanRead => true;
 
@@ -27,30 +23,7 @@ internal sealed class RaftStream(
         set => throw new NotSupportedException();
     }
 
-    public override async ValueTask<int> ReadAsync(
-        Memory<byte> buffer, CancellationToken cancellationToken = default)
-    {
-        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        late.CancelAfter(limit());
-        await handshake.WaitAsync(late.Token);
-        _hasRead = true;
-        return await _inner.ReadAsync(buffer, late.Token);
-    }
-
-    public override async ValueTask WriteAsync(
-        ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
-    {
-        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        late.CancelAfter(limit());
-        if (_hasRead && renew is not null && await renew(late.Token) is { } fresh)
-        {
-            await _inner.DisposeAsync();
-            _inner = fresh;
-        }
-
-        _hasRead = false;
-        await _inner.WriteAsync(buffer, late.Token);
-    }
+    protected Stream Inner { get; set; } = inner;
 
     public override Task FlushAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
@@ -70,7 +43,7 @@ internal sealed class RaftStream(
     {
         if (disposing)
         {
-            _inner.Dispose();
+            Inner.Dispose();
         }
 
         base.Dispose(disposing);

@@ -30,27 +30,25 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
     private readonly ConcurrentDictionary<VoterRoute, Dialer> _dialers = [];
     private Socket? _listener;
 
+    /// <summary>Whether a follower gets time for its disk now.</summary>
+    public Func<bool> WaitsForDisks { get; init; } = () => false;
+
     public EndPoint EndPoint => options.ListenAt;
 
     public async ValueTask<ConnectionContext> ConnectAsync(
-        EndPoint endpoint, CancellationToken cancellationToken = default)
+        EndPoint endpoint, CancellationToken cancellationToken = default) => new Connection(
+        new RequestStream(this, endpoint, await DialAsync(endpoint, cancellationToken), options.Time));
+
+    /// <summary>How long a voter may take to connect or to reply.</summary>
+    public TimeSpan LimitOf(EndPoint voter) => limitOf(voter);
+
+    public async Task<Dialed> DialAsync(EndPoint voter, CancellationToken cancellationToken)
     {
-        Dialed dialed = await DialAsync(endpoint, cancellationToken);
-        return new Connection(
-            new RaftStream(dialed.Stream, Task.CompletedTask, () => limitOf(endpoint), RenewAsync));
-
-        // Followers talk to each other only in elections. If the other one has restarted since the last, the
-        // library would count its vote as refused, and wait for another election timeout.
-        async Task<Stream?> RenewAsync(CancellationToken late)
-        {
-            if (!dialed.Socket.Poll(0, SelectMode.SelectRead))
-            {
-                return null;
-            }
-
-            dialed = await DialAsync(endpoint, late);
-            return dialed.Stream;
-        }
+        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        late.CancelAfter(limitOf(voter));
+        VoterRoute route = options.RouteTo(voter);
+        return await _dialers.GetOrAdd(route, to => new Dialer(plain => GreetAsync(plain, to.Node)))
+            .ConnectAsync(route.EndPoint, late.Token);
     }
 
     public ValueTask<IConnectionListener> BindAsync(
@@ -95,19 +93,10 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
             handshake = _tls!.AcceptAsync(secure);
         }
 
-        var connection = new Connection(new RaftStream(stream, handshake, () => Timeout.InfiniteTimeSpan));
+        var connection = new Connection(new ReplyStream(stream, handshake, 2 * options.RequestTimeout));
         _accepted[connection] = connection.Closed;
         Background.Start("connection of a voter", ForgetAsync(connection), CancellationToken.None);
         return connection;
-    }
-
-    private async Task<Dialed> DialAsync(EndPoint voter, CancellationToken cancellationToken)
-    {
-        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        late.CancelAfter(limitOf(voter));
-        VoterRoute route = options.RouteTo(voter);
-        return await _dialers.GetOrAdd(route, to => new Dialer(plain => GreetAsync(plain, to.Node)))
-            .ConnectAsync(route.EndPoint, late.Token);
     }
 
     private async Task<Stream> GreetAsync(Stream plain, NodeId? expected)

@@ -5,8 +5,9 @@ using DotNext.Net.Cluster.Consensus.Raft;
 namespace Ublk.ControlPlane.Raft;
 
 /// <summary>
-/// An entry from the leader, buffered in memory. The library would read entries from the connection while
-/// appending them and, if the connection broke, treat those replaced so far as durable.
+/// An entry of a message, buffered in memory. The library would read entries from the connection while
+/// appending them and, if the connection broke, treat those replaced so far as durable. On the leader it
+/// would hold the log's lock until they are answered.
 /// </summary>
 /// <param name="CommandId">The library's command identifier.</param>
 /// <param name="IsConfiguration">Whether it lists the voters.</param>
@@ -33,13 +34,15 @@ internal sealed record ReceivedEntry(long Term, int? CommandId, bool IsConfigura
                 throw new InvalidDataException("the leader has sent a snapshot among its entries");
             }
 
-            entries.Add(new ReceivedEntry(
-                entry.Term, entry.CommandId, entry.IsConfiguration,
-                await entry.ToByteArrayAsync(token: token)));
+            entries.Add(await OfAsync(entry, token));
         }
 
         return entries;
     }
+
+    public static async ValueTask<ReceivedEntry> OfAsync<T>(T entry, CancellationToken token)
+        where T : IRaftLogEntry =>
+        new(entry.Term, entry.CommandId, entry.IsConfiguration, await entry.ToByteArrayAsync(token: token));
 
     ValueTask IDataTransferObject.WriteToAsync<TWriter>(TWriter writer, CancellationToken token) =>
         writer.Invoke(Content, token);

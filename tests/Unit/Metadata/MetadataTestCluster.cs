@@ -51,7 +51,9 @@ internal sealed class MetadataTestCluster : IAsyncDisposable
 
         int voters = nodes < 3 ? 1 : 3;
         await Wait.UntilAsync(
-            () => cluster.Nodes.All(node => node.Metadata.Voters.Count == voters), $"not {voters} voters");
+            () => cluster.Nodes.All(node => node.Metadata.Voters.Count == voters) &&
+                cluster.Nodes.Count(node => node.Metadata.IsVoter) == voters,
+            $"not {voters} voters");
         return cluster;
     }
 

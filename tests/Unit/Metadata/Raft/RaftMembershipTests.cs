@@ -111,26 +111,46 @@ public sealed class RaftMembershipTests
     }
 
     [Fact]
-    public async Task AGrowthInterruptedAtTwoVotersIsCompletedOrUndone()
+    public async Task AGrowthWithAVoterThatDoesNotFollowChangesNothing()
     {
         await using RaftTestCluster cluster = await RaftTestCluster.OneAsync();
         Member first = cluster.Members[0];
         Member second = await cluster.StartAsync(cluster.NewMember());
         Member third = cluster.NewMember(); // Not started: it cannot be added.
-        await ExpectRefusalAsync(() => first.Log.GrowToThreeAsync(second.EndPoint, third.EndPoint));
-        Assert.Equal(2, first.Log.Voters.Count);
-        await first.Log.RemoveVoterAsync(second.EndPoint);
+        RaftException refused = await Assert.ThrowsAsync<RaftException>(
+            () => first.Log.GrowToThreeAsync(second.EndPoint, third.EndPoint));
+        Assert.Equal(third.EndPoint, refused.Joining);
         Assert.Equal([first.EndPoint], first.Log.Voters);
-        await cluster.ProposeAsync("a");
+    }
 
-        await second.StopAsync();
-        second.Wipe();
-        await cluster.StartAsync(second);
-        await ExpectRefusalAsync(() => first.Log.GrowToThreeAsync(second.EndPoint, third.EndPoint));
-        await cluster.StartAsync(third);
-        await cluster.ChangeAsync(at => at.Log.AddVoterAsync(third.EndPoint));
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task AChangeInterruptedAtTwoVotersIsCompletedOrUndone(bool isCompleted)
+    {
+        await using RaftTestCluster cluster = await RaftTestCluster.ThreeAsync();
+        Member leader = await cluster.LeaderAsync();
+        Member[] others = [.. cluster.Members.Where(member => member != leader)];
+        await others[0].StopAsync();
+        Member fresh = cluster.NewMember();
+        await ExpectRefusalAsync(() => leader.Log.ReplaceVoterAsync(
+            others[0].EndPoint, fresh.EndPoint, () => throw new IOException("it cannot be prepared")));
+        Assert.Equal(2, leader.Log.Voters.Count);
+        await cluster.ProposeAsync("a");
+        if (isCompleted)
+        {
+            await cluster.StartAsync(fresh);
+            await cluster.ChangeAsync(at => at.Log.AddVoterAsync(fresh.EndPoint));
+        }
+        else
+        {
+            await leader.Log.RemoveVoterAsync(others[1].EndPoint);
+            await others[1].StopAsync();
+        }
+
         await cluster.ProposeAsync("b");
         Assert.Equal(["a", "b"], await cluster.SettledAsync());
+        Assert.Equal(isCompleted ? 3 : 1, leader.Log.Voters.Count);
     }
 
     [Fact]

@@ -1,0 +1,131 @@
+using System.Net;
+using System.Net.Sockets;
+using Ublk.Common;
+using Ublk.Wire;
+
+namespace Ublk.ControlPlane.Raft;
+
+/// <summary>
+/// The end that asks. Entries and snapshots get time by their size. After that, the voter may wait for its
+/// disk as long as it answers on a second connection, so one that is gone holds up nothing.
+/// </summary>
+internal sealed class RequestStream(RaftTransport transport, EndPoint voter, Dialed dialed, TimeProvider time)
+    : RaftStream(dialed.Stream)
+{
+    // Leaves most of the limit for the answer to a probe, which may need a handshake first.
+    private static readonly TimeSpan s_probePause = TimeSpan.FromMilliseconds(300);
+
+    private Socket _socket = dialed.Socket;
+    private RequestStream? _probing;
+    private bool _hasRead;
+
+    // Whether the voter stores the request: entries or a snapshot.
+    private bool _isStored;
+    private long _beganAt;
+    private long _sentBytes;
+
+    public override async ValueTask<int> ReadAsync(
+        Memory<byte> buffer, CancellationToken cancellationToken = default)
+    {
+        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        _hasRead = true;
+        if (!_isStored)
+        {
+            late.CancelAfter(transport.LimitOf(voter));
+            return await Inner.ReadAsync(buffer, late.Token);
+        }
+
+        late.CancelAfter(transport.LimitOf(voter) + TransferLeft());
+        Task<int> reply = Inner.ReadAsync(buffer, late.Token).AsTask();
+        Task extending = ExtendAsync(reply, late);
+        try
+        {
+            return await reply;
+        }
+        finally
+        {
+            await late.CancelAsync();
+            await extending;
+        }
+    }
+
+    public override async ValueTask WriteAsync(
+        ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+    {
+        // Followers talk to each other only in elections. If the other one has restarted since the last, the
+        // library would count its vote as refused, and wait for another election timeout.
+        if (_hasRead && _socket.Poll(0, SelectMode.SelectRead))
+        {
+            Dialed fresh = await transport.DialAsync(voter, cancellationToken);
+            await Inner.DisposeAsync();
+            (_socket, Inner) = (fresh.Socket, fresh.Stream);
+        }
+
+        if (_hasRead || _sentBytes == 0)
+        {
+            _isStored = buffer.Span is [AppendEntries or InstallSnapshot, ..];
+            (_hasRead, _beganAt, _sentBytes) = (false, time.GetTimestamp(), 0);
+        }
+
+        _sentBytes += buffer.Length;
+        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        late.CancelAfter(_isStored ? RaftLogOptions.DiskLimit + TransferLeft() : transport.LimitOf(voter));
+        await Inner.WriteAsync(buffer, late.Token);
+    }
+
+    protected override void Dispose(bool disposing)
+    {
+        if (disposing)
+        {
+            _probing?.Dispose();
+        }
+
+        base.Dispose(disposing);
+    }
+
+    // A write ends when the socket has its bytes, long before they have arrived.
+    private TimeSpan TransferLeft()
+    {
+        TimeSpan left = TimeSpan.FromSeconds(_sentBytes / RaftLogOptions.SlowestBytesPerSecond) -
+            time.GetElapsedTime(_beganAt);
+        return left > TimeSpan.Zero ? left : TimeSpan.Zero;
+    }
+
+    private async Task ExtendAsync(Task reply, CancellationTokenSource late)
+    {
+        await reply.WaitAtMostAsync(TransferLeft() + s_probePause, time);
+        long arrivedAt = time.GetTimestamp();
+        while (!reply.IsCompleted && time.GetElapsedTime(arrivedAt) < RaftLogOptions.DiskLimit &&
+            transport.WaitsForDisks() && await AnswersAsync(late.Token))
+        {
+            late.CancelAfter(transport.LimitOf(voter));
+            await reply.WaitAtMostAsync(s_probePause, time);
+        }
+    }
+
+    private async Task<bool> AnswersAsync(CancellationToken cancellationToken)
+    {
+        Task<int> probe = ProbeAsync(cancellationToken);
+        await ((Task)probe).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (probe.IsCompletedSuccessfully && await probe > 0)
+        {
+            return true;
+        }
+
+        if (Interlocked.Exchange(ref _probing, null) is { } broken)
+        {
+            await broken.DisposeAsync();
+        }
+
+        return false;
+    }
+
+    // The library answers this request without a lock and without its disk, in a few bytes.
+    private async Task<int> ProbeAsync(CancellationToken cancellationToken)
+    {
+        _probing ??= new RequestStream(
+            transport, voter, await transport.DialAsync(voter, cancellationToken), time);
+        await _probing.WriteAsync(new[] { GetMetadata }, cancellationToken);
+        return await _probing.ReadAsync(new byte[64], cancellationToken);
+    }
+}
