@@ -15,6 +15,7 @@ namespace Ublk.ControlPlane.Metadata;
 internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
 {
     private static readonly TimeSpan s_keepPeriod = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_diskTestPeriod = TimeSpan.FromSeconds(10);
     private static readonly Backoff s_backoff = new(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(2));
 
     private readonly ClusterMetadataOptions _options;
@@ -27,6 +28,7 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
         new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _ending = new();
     private readonly Lock _writing = new();
+    private readonly SyncWatch _syncs = new();
     private readonly List<Task> _running = [];
     private volatile Heard _heard;
     private volatile Named _named = new([], []);
@@ -88,6 +90,9 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
             return null;
         }
     }
+
+    /// <summary>How long a sync takes, if this is a voter whose disk is too slow; otherwise null.</summary>
+    public TimeSpan? SlowSync => IsVoter ? _syncs.SlowSync : null;
 
     /// <summary>Completes, without throwing, when the process must exit and be restarted.</summary>
     public Task<Exception> Faulted => _faulted.Task;
@@ -272,9 +277,15 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
             bool isKept = _kept is { } kept && kept.State.Revision == view.State.Revision &&
                 kept.Applied == view.Applied &&
                 kept.Voters.SequenceEqual(view.Voters, StringComparer.Ordinal);
-            if (!isKept && view.State.Cluster.Length + view.Voters.Count > 0)
+
+            // Without a leader nothing changes, and a slow disk may be the reason.
+            bool testsDisk = IsVoter &&
+                (_syncs.IsInDoubt || (Leader is null && _time.GetElapsedTime(_keptAt) >= s_diskTestPeriod));
+            if ((!isKept || testsDisk) && view.State.Cluster.Length + view.Voters.Count > 0)
             {
+                long began = _time.GetTimestamp();
                 _files.WriteView(view);
+                _syncs.RecordSave(_time.GetElapsedTime(began));
                 (_kept, _keptAt) = (view, _time.GetTimestamp());
             }
         }

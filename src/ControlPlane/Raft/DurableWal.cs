@@ -11,7 +11,7 @@ namespace Ublk.ControlPlane.Raft;
 /// leaves a consistent log; a snapshot is installed only when no flush is running; and a leader writes
 /// nothing after losing its leadership.
 /// </summary>
-/// <param name="time">Clock of the pause before a snapshot.</param>
+/// <param name="time">Clock of the pause before a snapshot, and of <see cref="SinceSent"/>.</param>
 internal sealed class DurableWal(
     RaftDirectory directory, WriteAheadLog.Options options, IStateMachine machine, TimeProvider time)
     : WriteAheadLog(options, machine), IAuditTrail<IRaftLogEntry>
@@ -32,6 +32,10 @@ internal sealed class DurableWal(
     private readonly SemaphoreSlim _appending = new(1, 1);
     private volatile Exception? _cutFailure;
     private volatile RaftException? _divergence;
+    private long _sentAt;
+
+    /// <summary>On the leader: the time since a message of a round was sent or answered.</summary>
+    public TimeSpan SinceSent => time.GetElapsedTime(Volatile.Read(ref _sentAt));
 
     /// <summary>Called on the leader when a follower has taken a message, and lacks more.</summary>
     public Action? Backlogged { get; set; }
@@ -220,7 +224,9 @@ internal sealed class DurableWal(
     {
         if (reader is ILogEntryConsumer<IRaftLogEntry, Result<ReplicationStatus>> sender)
         {
+            Volatile.Write(ref _sentAt, time.GetTimestamp());
             Result<ReplicationStatus> reply = await SendAsync(sender, startIndex, endIndex, token);
+            Volatile.Write(ref _sentAt, time.GetTimestamp());
             return (TResult)(object)reply;
         }
 

@@ -128,7 +128,10 @@ internal sealed partial class RaftLog : IAsyncDisposable
             }
 
             await log._raft.StartAsync(cancellationToken);
-            log._watching = log.WatchAsync();
+            var keepAlive = new KeepAlive(log._raft, log._wal, log._transport, options.Time);
+            log._watching = Task.WhenAll(log.WatchAsync(), Background.WatchAsync(
+                "heartbeats of the metadata's log", keepAlive.RunAsync(log.Leading, log._ending.Token),
+                log._ending.Token));
             return log;
         }
         catch (Exception failure)

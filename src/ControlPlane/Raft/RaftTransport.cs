@@ -28,6 +28,7 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
 
     private readonly ConcurrentDictionary<Connection, Task> _accepted = [];
     private readonly ConcurrentDictionary<VoterRoute, Dialer> _dialers = [];
+    private readonly ConcurrentDictionary<EndPoint, long> _repliedAt = [];
     private Socket? _listener;
 
     /// <summary>Whether a follower gets time for its disk now.</summary>
@@ -41,6 +42,13 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
 
     /// <summary>How long a voter may take to connect or to reply.</summary>
     public TimeSpan LimitOf(EndPoint voter) => limitOf(voter);
+
+    /// <summary>Records that a voter has replied to entries, a heartbeat or a snapshot.</summary>
+    public void RecordReply(EndPoint voter) => _repliedAt[voter] = options.Time.GetTimestamp();
+
+    /// <summary>The time since that; null if it never has.</summary>
+    public TimeSpan? SinceReplyOf(EndPoint voter) =>
+        _repliedAt.TryGetValue(voter, out long at) ? options.Time.GetElapsedTime(at) : null;
 
     public async Task<Dialed> DialAsync(EndPoint voter, CancellationToken cancellationToken)
     {

@@ -40,7 +40,9 @@ internal sealed class RequestStream(RaftTransport transport, EndPoint voter, Dia
         Task extending = ExtendAsync(reply, late);
         try
         {
-            return await reply;
+            int count = await reply;
+            transport.RecordReply(voter);
+            return count;
         }
         finally
         {

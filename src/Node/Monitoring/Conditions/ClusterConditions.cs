@@ -95,6 +95,14 @@ internal static class ClusterConditions
         problem is null ? $"node {self} has no failed log of the metadata any more"
             : $"node {self} does not vote on the metadata: {problem}");
 
+    /// <summary>A voter tells of the disk under its data directory.</summary>
+    /// <param name="slowSync">How long a sync takes, if that is too long.</param>
+    public static ConditionObservation OfSyncs(string self, string data, TimeSpan? slowSync) => new(
+        new Condition(EventKinds.MetadataDiskSlow, self), slowSync is not null,
+        slowSync is not { } sync ? $"the disk of node {self} no longer slows down the metadata"
+            : $"the disk under {data} on node {self} takes {sync.TotalMilliseconds:F0} ms for a sync, so " +
+            "changes of the metadata are slow, and an election may fail; relieve or replace that disk");
+
     /// <summary>Without a leader, the first of the nodes that reach each other tells.</summary>
     /// <param name="leader">The leader's name; null for none.</param>
     /// <param name="nodes">The nodes as this one sees them; empty if it has not asked.</param>

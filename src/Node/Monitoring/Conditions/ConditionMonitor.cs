@@ -106,6 +106,7 @@ internal sealed class ConditionMonitor(MonitoringContext services)
             ClusterConditions.OfLeader(node.Identity.Name, leader, nodes),
             ClusterConditions.OfLog(
                 node.Identity.Name, ((INodeMetadata)node.Metadata).LogProblem(node.Directory.Root)),
+            ClusterConditions.OfSyncs(node.Identity.Name, node.Directory.Root, node.Metadata.SlowSync),
             .. !node.Metadata.IsLeader ? [] : ClusterConditions.OfAccesses(
                 state, services.Context.Time.GetUtcNow()),
             .. silent.Length + open.Length == 0 ? [] : ClusterConditions.OfHosts(state, silent, heard),
