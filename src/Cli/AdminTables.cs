@@ -468,8 +468,7 @@ internal static class AdminTables
     private static IEnumerable<string> ProblemsOf(NodeView node) => node.AllDisks()
         .Where(disk => disk.Problem is not null)
         .Select(disk => $"{disk.Title()} gets no new replicas ({disk.Problem})")
-        .Prepend(node.LogProblem is { } problem ? $"node {node.Name} does not vote: {problem}"
-            : node.IsLagging == true ? $"node {node.Name} {Laggard.StateProblem}; check its link" : null)
+        .Prepend(node.LogProblem is { } problem ? $"node {node.Name} does not vote: {problem}" : null)
         .Concat((node.Unreached ?? []).Select(
             other => $"node {node.Name} does not reach node {other}, which is running; check the network"))
         .Prepend(node.Duplicate).OfType<string>();

@@ -104,3 +104,6 @@ internal sealed record HeldVolume(string Volume, bool IsServed, IReadOnlyList<in
     /// <summary>True if the node gets nowhere with serving it, or with its start hook; else null.</summary>
     public bool? IsStuck { get; init; }
 }
+
+/// <param name="Revision">That of the answering node's metadata; null from release 0.5.</param>
+internal sealed record HeartbeatReply(ulong? Revision = null);

@@ -435,6 +435,7 @@ internal sealed record LeaderHint(string? Leader);
 [JsonSerializable(typeof(ServiceFitness))]
 [JsonSerializable(typeof(PeerFilesystemRequest))]
 [JsonSerializable(typeof(Heartbeat))]
+[JsonSerializable(typeof(HeartbeatReply))]
 [JsonSerializable(typeof(Nothing))]
 [JsonSerializable(typeof(AuthorityChange))]
 [JsonSerializable(typeof(Problem))]

@@ -12,6 +12,7 @@ internal sealed class ProgressWatch(uint self, NodeWatch nodes, LinkWatch links,
     // This node's revisions that the others need not have yet.
     private readonly Queue<(ulong Revision, long AtMs)> _recent = [];
     private readonly Dictionary<uint, long> _leaderlessSinceMs = [];
+    private readonly Dictionary<uint, long> _excusedAtMs = [];
     private readonly HashSet<uint> _told = [];
     private ulong _newestRevision;
     private ulong _dueRevision;
@@ -67,14 +68,26 @@ internal sealed class ProgressWatch(uint self, NodeWatch nodes, LinkWatch links,
         Heartbeat? beat = nodes.BeatOf(node.Id);
         LogProgress? log = moment.Voters.Contains(node.Id) ? beat?.Log : null;
         bool hasLostLeader = HasLostLeader(node.Id, log, moment);
+        bool isExcused = IsExcused(node.Id, log, moment);
         if (beat is null || !IsJudged(node, moment))
         {
             return null;
         }
 
         bool lacksState = beat.Revision < _dueRevision;
-        bool lacksLog = hasLostLeader || (log?.Revision < _dueRevision && ReachesLeader(node.Id, moment));
+        bool lacksLog = hasLostLeader || (log?.Revision < _dueRevision && !isExcused);
         return lacksState || lacksLog ? new Laggard(node.Id, lacksState, lacksLog) : null;
+    }
+
+    // A log gets its time to catch up after it has begun to run, or its link has healed.
+    private bool IsExcused(uint node, LogProgress? log, ControlMoment moment)
+    {
+        if (log is null || !ReachesLeader(node, moment))
+        {
+            _excusedAtMs[node] = moment.NowMs;
+        }
+
+        return _excusedAtMs.TryGetValue(node, out long atMs) && moment.NowMs - atMs < options.LagMs;
     }
 
     // The leader's own heartbeats are all the progress that an idle log makes.

@@ -124,7 +124,9 @@ internal sealed partial class ClusterMetadata
         using Limit limit = Within(_options.WatchLimit, CancellationToken.None);
         try
         {
-            return (await _peers.WatchAsync(voter, 0, own.State, limit.Token)).Log;
+            // Another release may write the same state with other members.
+            ViewReply reply = await _peers.WatchAsync(voter, 0, own.State, limit.Token);
+            return reply.Level == ClusterRules.Level ? reply.Log : null;
         }
         catch (Exception failure) when (failure is MetadataException or OperationCanceledException)
         {

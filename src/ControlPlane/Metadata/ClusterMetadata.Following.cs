@@ -16,7 +16,7 @@ internal sealed partial class ClusterMetadata
     private readonly Dictionary<string, Task> _listening = new(StringComparer.Ordinal);
     private volatile Watched? _watched;
 
-    /// <summary>Reports that a voter does not answer. If this node follows it, it follows another.</summary>
+    /// <summary>Reports a silent or stale voter. If this node follows it, it follows another.</summary>
     /// <param name="voter">Its address.</param>
     public void Doubt(string voter)
     {

@@ -13,7 +13,7 @@ internal sealed class KeepAlive(RaftCluster raft, DurableWal wal, RaftTransport 
     private static readonly TimeSpan s_period = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan s_followerPeriod = TimeSpan.FromMilliseconds(500);
 
-    // A follower that has not replied for longer is gone, or has a request that it will reply to.
+    // A follower that has not replied for longer is gone.
     private static readonly TimeSpan s_silence = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_overdue = RaftLogOptions.HeartbeatPeriod * 1.2;
 

@@ -29,6 +29,7 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
     private readonly ConcurrentDictionary<Connection, Task> _accepted = [];
     private readonly ConcurrentDictionary<VoterRoute, Dialer> _dialers = [];
     private readonly ConcurrentDictionary<EndPoint, long> _repliedAt = [];
+    private readonly ConcurrentDictionary<EndPoint, bool> _isStalled = [];
     private Socket? _listener;
 
     /// <summary>Whether a follower gets time for its disk now.</summary>
@@ -43,10 +44,19 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
     /// <summary>How long a voter may take to connect or to reply.</summary>
     public TimeSpan LimitOf(EndPoint voter) => limitOf(voter);
 
-    /// <summary>Records that a voter has replied to entries, a heartbeat or a snapshot.</summary>
-    public void RecordReply(EndPoint voter) => _repliedAt[voter] = options.Time.GetTimestamp();
+    /// <summary>Records that a voter was sent entries, a heartbeat or a snapshot.</summary>
+    public void RecordRequest(EndPoint voter) => _repliedAt.TryRemove(voter, out _);
 
-    /// <summary>The time since that; null if it never has.</summary>
+    /// <summary>Records that it has replied to that.</summary>
+    public void RecordReply(EndPoint voter) =>
+        (_repliedAt[voter], _isStalled[voter]) = (options.Time.GetTimestamp(), false);
+
+    /// <summary>Records that it has used up the time for its disk, until its next reply.</summary>
+    public void RecordStall(EndPoint voter) => _isStalled[voter] = true;
+
+    public bool IsStalled(EndPoint voter) => _isStalled.GetValueOrDefault(voter);
+
+    /// <summary>The time since its reply; null if a request has followed, or there was none.</summary>
     public TimeSpan? SinceReplyOf(EndPoint voter) =>
         _repliedAt.TryGetValue(voter, out long at) ? options.Time.GetElapsedTime(at) : null;
 

@@ -67,6 +67,10 @@ internal sealed class RequestStream(RaftTransport transport, EndPoint voter, Dia
         {
             _isStored = buffer.Span is [AppendEntries or InstallSnapshot, ..];
             (_hasRead, _beganAt, _sentBytes) = (false, time.GetTimestamp(), 0);
+            if (_isStored)
+            {
+                transport.RecordRequest(voter);
+            }
         }
 
         _sentBytes += buffer.Length;
@@ -97,9 +101,15 @@ internal sealed class RequestStream(RaftTransport transport, EndPoint voter, Dia
     {
         await reply.WaitAtMostAsync(TransferLeft() + s_probePause, time);
         long arrivedAt = time.GetTimestamp();
-        while (!reply.IsCompleted && time.GetElapsedTime(arrivedAt) < RaftLogOptions.DiskLimit &&
-            transport.WaitsForDisks() && await AnswersAsync(late.Token))
+        while (!reply.IsCompleted && !transport.IsStalled(voter) && transport.WaitsForDisks() &&
+            await AnswersAsync(late.Token))
         {
+            // Otherwise each of the rounds that are queued for a hung disk would take that long.
+            if (time.GetElapsedTime(arrivedAt) >= RaftLogOptions.DiskLimit)
+            {
+                transport.RecordStall(voter);
+            }
+
             late.CancelAfter(transport.LimitOf(voter));
             await reply.WaitAtMostAsync(s_probePause, time);
         }

@@ -32,6 +32,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
     private readonly NodeLoops _loops;
     private readonly NodeVolumes _volumes;
     private readonly VolumeServices _host;
+    private readonly StaleVoters _stale;
     private readonly CancellationTokenSource _ending = new();
     private readonly Task _following;
 
@@ -54,6 +55,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         Snapshots = store;
         Certificates = certificates;
         _host = host;
+        _stale = new StaleVoters(host.Time);
         _loops = host.Loops;
         _volumes = volumes;
         _server = server;
@@ -159,7 +161,10 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
     {
         try
         {
-            await Peers.TellAsync(voter, beat);
+            if ((await Peers.TellAsync(voter, beat)).Revision is { } revision && _stale.IsStale(revision))
+            {
+                Metadata.Doubt(voter);
+            }
         }
         catch (MetadataException)
         {

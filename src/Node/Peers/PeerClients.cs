@@ -77,8 +77,10 @@ internal sealed class PeerClients(NodeCredentials credentials, AddressBook book)
     /// request. Otherwise a node that receives nothing would seem alive while it has idle connections.
     /// </summary>
     /// <exception cref="MetadataException">The request failed.</exception>
-    public Task TellAsync(string address, Heartbeat beat) =>
-        AskWithinAsync(s_beatLimit, address, late => BeatAsync(address, beat, late), CancellationToken.None);
+    public async Task<HeartbeatReply> TellAsync(string address, Heartbeat beat) => RpcRoutes.Read(
+        await AskWithinAsync(
+            s_beatLimit, address, late => BeatAsync(address, beat, late), CancellationToken.None),
+        PeerJson.Default.HeartbeatReply);
 
     public Task<CommandAnswer> ProposeAsync(
         string address, ReadOnlyMemory<byte> command, bool isRelayed, CancellationToken cancellationToken) =>

@@ -175,11 +175,12 @@ internal sealed class PeerServer : IAsyncDisposable
                 context, PeerJson.Default.VoterList, list => metadata.InviteAsync(list.Voters, aborted)),
             PeerRoutes.Dismiss => ToldAsync(
                 context, PeerJson.Default.VoterList, _ => metadata.DismissAsync(aborted)),
-            PeerRoutes.Heartbeat => ToldAsync(context, PeerJson.Default.Heartbeat, beat =>
-            {
-                _services.Control.Hear(beat);
-                return Task.CompletedTask;
-            }),
+            PeerRoutes.Heartbeat => AskedAsync(
+                context, PeerJson.Default.Heartbeat, PeerJson.Default.HeartbeatReply, beat =>
+                {
+                    _services.Control.Hear(beat);
+                    return Task.FromResult(new HeartbeatReply(metadata.State.Revision));
+                }),
             PeerRoutes.Addresses => AskedAsync(
                 context, PeerJson.Default.NodeContactArray, PeerJson.Default.NodeContactArray, heard =>
                 {

@@ -17,11 +17,10 @@ public sealed class SilentFaultTests
         Assert.SkipUnless(Signals.IsRoot, "mounts need root");
         await using TestCluster cluster = await TestCluster.PrepareAsync(4);
         (TestNode alpha, TestNode beta, TestNode delta) = (cluster.Alpha, cluster.Beta, cluster.Nodes[3]);
-        await using var log = new TestDisk($"{alpha.Data}/metadata");
+        TestDisk log = cluster.MountPoint(alpha, "data/metadata");
         await cluster.GuardAsync(async () =>
         {
             await log.MountAsync("ext4", 64);
-            await Task.WhenAll(cluster.Nodes.Select(node => node.StartAsync()));
             await cluster.JoinAsync(4);
             await beta.DoAsync("node", "cordon", "gamma");
             byte[] bytes = await delta.ServeFullAsync("db", 2, "alpha", "beta", "delta");
@@ -29,20 +28,13 @@ public sealed class SilentFaultTests
             await TestCluster.UntilInSyncAsync(beta, "db");
 
             await log.FreezeAsync();
-            try
-            {
-                await TestCluster.UntilChangedAsync(beta);
-                await beta.UntilPrintedAsync("status", "node alpha does not vote");
-                (await beta.AskAsync("node", "maintain", "gamma")).Refused(6, "would lose its majority");
-                await delta.KillAsync();
-                await TestCluster.UntilVolumeAsync(beta, "db", IsServedOnBeta, "is served on beta");
-                AdminRequests.AreSame(bytes, await beta.BytesAsync("db"));
-            }
-            finally
-            {
-                await log.ThawAsync();
-                await alpha.KillAsync();
-            }
+            await TestCluster.UntilChangedAsync(beta);
+            await beta.UntilPrintedAsync("status", "node alpha does not vote");
+            await TestCluster.UntilChangedAsync(delta);
+            (await beta.AskAsync("node", "maintain", "gamma")).Refused(6, "would lose its majority");
+            await delta.KillAsync();
+            await TestCluster.UntilVolumeAsync(beta, "db", IsServedOnBeta, "is served on beta");
+            AdminRequests.AreSame(bytes, await beta.BytesAsync("db"));
         });
 
         static bool IsServedOnBeta(JsonElement volume) => volume.Member("attachment") is { } attachment &&
