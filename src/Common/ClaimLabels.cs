@@ -3,9 +3,6 @@ namespace Ublk.Common;
 /// <summary>The labels that say which claim of Kubernetes a volume or a backup belongs to.</summary>
 internal static class ClaimLabels
 {
-    /// <summary>Begins the key of every label of the driver.</summary>
-    public const string Prefix = "qublk.csi/";
-
     public const string Namespace = "qublk.csi/namespace", Name = "qublk.csi/claim";
 
     /// <summary>The claim's filesystem, or <see cref="Block"/>.</summary>
@@ -18,4 +15,6 @@ internal static class ClaimLabels
         labels?.GetValueOrDefault(Namespace) is { } space && labels.GetValueOrDefault(Name) is { } name
             ? $"{space}/{name}"
             : null;
+
+    public static bool IsOfDriver(string key) => key.StartsWith("qublk.csi/", StringComparison.Ordinal);
 }

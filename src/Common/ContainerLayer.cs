@@ -3,6 +3,9 @@ namespace Ublk.Common;
 /// <summary>Keeps lasting data off the filesystems that end with a container or a boot.</summary>
 public static class ContainerLayer
 {
+    // Also the daemon's setting 'volatile'.
+    private const string VolatileVariable = "QUBLK_VOLATILE";
+
     // Our images set it. Nothing else tells a container that each upgrade replaces from one that is kept like
     // a host, and not every engine makes its layers with overlayfs.
     private const string Variable = "QUBLK_CONTAINER";
@@ -18,7 +21,7 @@ public static class ContainerLayer
     {
         // No tmpfs lasts: neither the /tmp that Podman gives a container, nor a part of the host's /run.
         MountInfo? mount = MountInfo.Of(MountInfo.NearestTo(path));
-        if (IsPresent && mount is ({ Target: "/" } or { Type: "tmpfs" }))
+        if (IsPresent && mount is ({ Target: "/" } or { IsInMemory: true }))
         {
             throw new CommandException(ExitCode.Usage,
                 $"{what} {path} is on this container's own filesystem or in memory, and would be lost when " +
@@ -26,11 +29,11 @@ public static class ContainerLayer
                 "mount it with --volume, or list it in the Helm chart's value daemon.disks");
         }
 
-        if (mount is { Type: "tmpfs" } && Environment.GetEnvironmentVariable("QUBLK_VOLATILE") != "on")
+        if (mount is { IsInMemory: true } && Environment.GetEnvironmentVariable(VolatileVariable) != "on")
         {
             throw new CommandException(ExitCode.Usage,
                 $"{what} {path} is in memory, and would be lost at a reboot",
-                "choose a place on a disk; for a trial, set the variable QUBLK_VOLATILE=on");
+                $"choose a place on a disk; for a trial, set {VolatileVariable}=on, also for the daemon");
         }
     }
 }

@@ -22,6 +22,9 @@ internal sealed partial record MountInfo(
     /// </summary>
     public string Pool => Type == "zfs" ? $"zfs {Source.Split('/')[0]}" : Device;
 
+    /// <summary>Whether a reboot erases it.</summary>
+    public bool IsInMemory => Type is "tmpfs" or "ramfs" or "rootfs";
+
     // File.ReadLines would also split at a carriage return, which the kernel does not escape.
     public static IEnumerable<MountInfo> All() => File.ReadAllText("/proc/self/mountinfo")
         .Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(Parse);

@@ -42,6 +42,7 @@ internal sealed class ClusterServices
         new SourceService(cluster, _snapshots).Map(routes);
         new RestoreWriter(cluster, time, ending).Map(rpcs);
         new PullWriter(cluster, time, ending).Map(rpcs);
+        SharingCheck.Map(rpcs, cluster);
         _services = new ServiceLoop(cluster);
         _services.Map(rpcs);
         var services = new ServiceOperations(cluster);

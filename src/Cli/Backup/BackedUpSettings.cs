@@ -11,7 +11,7 @@ namespace Ublk.Cli.Backup;
 /// <summary>A volume's settings as a backup keeps them: with the keys and words of a volume file.</summary>
 internal static class BackedUpSettings
 {
-    private const string HashedSerial = "serial hashed";
+    private const string HashedSerial = "serial hashed", Encrypted = "disks encrypted";
 
     // A copy is not the original's claim, whose namespace could otherwise restore all that is written to the
     // copy. An order to repair was meant for the original too.
@@ -26,7 +26,11 @@ internal static class BackedUpSettings
             .Select(one => $"{one.Key} {one.WordOf(volume)}"),
         .. volume.Labels?.Select(label => $"label {label.Key} {label.Value}") ?? [],
         .. volume.HasHashedSerial == true ? [HashedSerial] : (string[])[],
+        .. volume.IsEncrypted == true ? [Encrypted] : (string[])[],
     ];
+
+    public static bool WasEncrypted(BackupSource source) =>
+        source.Settings.Contains(Encrypted, StringComparer.Ordinal);
 
     /// <summary>
     /// Whether a volume needs the hashed serial number to be the disk that its guest knows. Otherwise the

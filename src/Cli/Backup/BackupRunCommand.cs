@@ -143,7 +143,7 @@ internal sealed class BackupRunCommand(CompletionNames names)
             using BackupRepository repository = await session.OpenAsync(store);
             repository.UnlockWriting(session.Value(RepositoryOptions.NamingKeyFile));
             await PlainBackups.RequireChoiceAsync(
-                session, repository, cluster, requests.Select(one => one.Volume));
+                session, repository, cluster, volume => requests.Any(one => one.Volume == volume.Name));
             reports = await session.AttendAsync("backing up", repository, LockKind.Run, (attendance, held) =>
                 BackUpAroundDamageAsync(session, cluster, requests, () => new(repository, held, attendance)
                 {

@@ -99,7 +99,8 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
         BackupScheduleSettings schedule = await options.ReadAsync(session);
         var place = new RepositorySession(session.Parse, session.Output, session.Ended);
         using BackupRepository repository = await place.OpenAsync();
-        await PlainBackups.RequireChoiceAsync(place, repository, session.Cluster, _named.VolumesOf(session));
+        await PlainBackups.RequireChoiceAsync(
+            place, repository, session.Cluster, _named.ScopeOf(session).Covers);
         return new NamedSchedule { Backups = schedule };
     }
 

@@ -2,8 +2,8 @@ using Ublk.Backups;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
-using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
+using Ublk.Wire.Ids;
 
 namespace Ublk.Cli.Backup;
 
@@ -14,7 +14,7 @@ internal static class PlainBackups
     /// <exception cref="CommandException">Nobody has chosen that the repository is plain.</exception>
     public static async Task RequireChoiceAsync(
         RepositorySession session, BackupRepository repository, AdminClient cluster,
-        IEnumerable<string> volumes)
+        Func<VolumeView, bool> isChosen)
     {
         if (repository.Config is { IsEncrypted: true } or { IsPlainByChoice: true } ||
             (repository.Store is DirectoryStore && EncryptedDevice.Holds(repository.Address)))
@@ -22,22 +22,18 @@ internal static class PlainBackups
             return;
         }
 
-        IEnumerable<string> known =
-            (await repository.BackupsAsync(session.Ended)).Select(BackupNames.VolumeOf);
-        string[] fresh = [.. volumes.Except(known, StringComparer.Ordinal)];
-        if (fresh is [])
+        IEnumerable<VolumeView> encrypted = (await cluster.CallAsync(VolumeApi.Volumes, session.Ended))
+            .Where(volume => volume.IsEncrypted == true && isChosen(volume));
+        IReadOnlyList<string>? backups = null;
+        foreach (VolumeView exposed in encrypted)
         {
-            return;
-        }
+            backups ??= await repository.BackupsAsync(session.Ended);
+            var id = new VolumeId(HexIds.Parse(exposed.Id));
+            if (await repository.NewestOfAsync(id, backups, session.Ended) is not [])
+            {
+                continue;
+            }
 
-        ClusterView status = await cluster.CallAsync(ClusterApi.Status, session.Ended);
-        bool IsEncrypted(VolumeView volume) => DiskChoice.AreEncrypted(
-            from disk in status.Nodes.SelectMany(node => node.AllDisks())
-            where volume.Replicas.Any(replica => replica.IsOn(disk))
-            select disk.IsEncrypted);
-        if (status.Volumes.IntersectBy(fresh, one => one.Name, StringComparer.Ordinal)
-            .FirstOrDefault(IsEncrypted) is { } exposed)
-        {
             throw new CommandException(ExitCode.Usage,
                 $"volume {exposed.Name} is on encrypted disks, but {repository.Address} is not encrypted",
                 "use a repository that was made with --key-file, or accept plain backups there: " +

@@ -2,6 +2,7 @@ using Ublk.Backups;
 using Ublk.Backups.Age;
 using Ublk.Backups.S3;
 using Ublk.Cli.Import;
+using Ublk.Cli.Backup;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
@@ -35,9 +36,11 @@ internal sealed class SecretRepository(string folder, TimeProvider time) : IClai
         using (IObjectStore store = OpenStore())
         {
             ObjectStores.RequireLasting(store);
-            if (await BackupRepository.LookAsync(store, ended) is null)
+            RepositoryConfig config =
+                await BackupRepository.LookAsync(store, ended) ?? await CreateAsync(store);
+            if (config is { IsEncrypted: false, IsPlainByChoice: false } && DeclinesEncryption())
             {
-                await CreateAsync(store);
+                await BackupRepository.ChoosePlainAsync(store, config);
             }
         }
 
@@ -123,6 +126,8 @@ internal sealed class SecretRepository(string folder, TimeProvider time) : IClai
         public int BlockBytes => image.BlockBytes;
 
         public bool HasData => image.Manifest.DataBytes > 0;
+
+        public bool WasEncrypted => BackedUpSettings.WasEncrypted(image.Manifest.Source);
 
         public IReadOnlyDictionary<string, string> Labels => image.Manifest.Labels;
 

@@ -74,12 +74,17 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
             TellWhatIsLeftOut(manifest);
         }
 
-        bool hashes =
-            image is BackupImage backup && BackedUpSettings.HasHashedSerial(backup.Manifest.Source, Name);
-        VolumeRequest request = RequestFor(spec, image.SizeBytes, image.BlockBytes) with
+        VolumeRequest request =
+            RequestFor(spec, image.SizeBytes, image.BlockBytes) with { Filling = source.Name };
+        if (image is BackupImage { Manifest.Source: var original })
         {
-            Filling = source.Name, HasHashedSerial = hashes ? true : null,
-        };
+            request = request with
+            {
+                HasHashedSerial = BackedUpSettings.HasHashedSerial(original, Name) ? true : null,
+                WasEncrypted = !source.SkipsSettings && BackedUpSettings.WasEncrypted(original) ? true : null,
+            };
+        }
+
         if (found is not null)
         {
             Remark($"an earlier run has left volume {Name} unfinished; starting anew");

@@ -54,7 +54,7 @@ internal static class ImageFiles
             return await QemuImage.OpenAsync(path, format, mayFollow, time, cancellationToken);
         }
 
-        RequireWholeIfReplica(path);
+        RequireWholeIfReplica(File.ResolveLinkTarget(path, returnFinalTarget: true)?.FullName ?? path);
         return new RawImage(path);
     }
 

@@ -1,6 +1,7 @@
 using Microsoft.Win32.SafeHandles;
 using Ublk.Cli.Snapshot;
 using Ublk.Common;
+using Ublk.Node.Disks;
 using Ublk.Replication.Snapshots;
 using Ublk.Uring;
 
@@ -93,8 +94,11 @@ internal sealed class RawImage : IFrozenImage
 
         // The kernel counts a write only when it has left the page cache.
         RandomAccess.FlushToDisk(_file);
-        string[] counters = File.ReadAllText($"/sys/dev/block/{PathStatus.BlockDeviceAt(_image.Path)}/stat")
-            .Split(' ', StringSplitOptions.RemoveEmptyEntries);
-        return $"{counters[WrittenSectors]} {counters[DiscardedSectors]}";
+        string device = $"/sys/dev/block/{PathStatus.BlockDeviceAt(_image.Path)}";
+        string[] counters =
+            File.ReadAllText($"{device}/stat").Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        DateTime? fileWrittenAt =
+            BlockDevices.LoopFileOf(device) is { } file ? File.GetLastWriteTimeUtc(file) : null;
+        return $"{counters[WrittenSectors]} {counters[DiscardedSectors]} {fileWrittenAt?.Ticks}";
     }
 }

@@ -59,11 +59,10 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         {
             if (session.Value(_name) is { } name)
             {
-                return await SetAsync(session, name, await read(session) with
-                {
-                    Volumes = [.. VolumesOf(session)],
-                    Selector = session.Value(_selector) is [_, ..] terms ? string.Join(',', terms) : null,
-                });
+                NamedSchedule scope = ScopeOf(session);
+                return await SetAsync(
+                    session, name,
+                    await read(session) with { Volumes = scope.Volumes, Selector = scope.Selector });
             }
 
             string volume = OnlyVolume(session);
@@ -145,7 +144,14 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         }
     }
 
-    public IEnumerable<string> VolumesOf(AdminSession session) =>
+    /// <summary>A schedule with only the volumes and the selector of the command line.</summary>
+    public NamedSchedule ScopeOf(AdminSession session) => new()
+    {
+        Volumes = [.. VolumesOf(session)],
+        Selector = session.Value(_selector) is [_, ..] terms ? string.Join(',', terms) : null,
+    };
+
+    private IEnumerable<string> VolumesOf(AdminSession session) =>
         (session.Parse.GetValue(_volumes) ?? []).SelectMany(word => word.Split(','));
 
     private string OnlyVolume(AdminSession session) =>

@@ -24,7 +24,7 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
         }
 
         IReadOnlyList<VolumeView> all = await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended);
-        VolumeView[] volumes = [.. all.Where(IsCovered)];
+        VolumeView[] volumes = [.. all.Where(wanted.Covers)];
         string?[] losses = [await DescribeAsync(volumes), EndOfBackups(wanted.Name is null ? volumes : all)];
         if (string.Join(", and ", losses.OfType<string>()) is [_, ..] loss)
         {
@@ -34,12 +34,12 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
         }
     }
 
-    /// <summary>What the schedules that new labels select would delete; null for nothing.</summary>
+    /// <summary>What schedules would delete or end because of new labels; null for nothing.</summary>
     /// <param name="changes">An empty value removes its label.</param>
     public static async Task<string?> OfLabelsAsync(
         AdminSession session, VolumeView volume, IReadOnlyDictionary<string, string> changes)
     {
-        if (volume is { Snapshots: null, LastBackup: null, LastBackupFailure: null })
+        if (volume is { Snapshots: null, LastBackup: null, LastBackupFailure: null, Schedules: null or [] })
         {
             return null;
         }
@@ -49,8 +49,14 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
         List<string> lost = [];
         foreach (NamedSchedule one in await session.Cluster.CallAsync(SnapshotApi.Schedules, session.Ended))
         {
-            if (one.Selector is { } selector && LabelSelector.Matches(selector, labels) &&
-                !SchedulesOf(volume).Any(now => now.Name == one.Name && IsSameKind(now, one)) &&
+            bool isCovered = SchedulesOf(volume).Any(now => now.Name == one.Name && IsSameKind(now, one));
+            bool staysCovered = one.Covers(volume with { Labels = labels });
+            if (isCovered && !staysCovered && one.Backups is { } backups)
+            {
+                lost.Add($"schedule {one.Name} no longer backs up {volume.Name} to {backups.Repository}");
+            }
+
+            if (!isCovered && staysCovered &&
                 await new ScheduleLosses(session, one).OfNewcomerAsync(volume) is { } loss)
             {
                 lost.Add($"schedule {one.Name} {loss}");
@@ -92,7 +98,7 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
             .. from volume in volumes
                from former in SchedulesOf(volume)
                where wanted.Backups is not null && former.Backups is not null && former.Name == wanted.Name &&
-                   (!IsCovered(volume) || former.Backups.Repository != wanted.Backups.Repository)
+                   (!wanted.Covers(volume) || former.Backups.Repository != wanted.Backups.Repository)
                select $"{volume.Name} to {former.Backups!.Repository}",
         ];
         return ended is [] ? null : $"replaces another, and so ends the backups of {Phrase.Some(ended)}";
@@ -116,10 +122,6 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
                 "cannot read";
         }
     }
-
-    private bool IsCovered(VolumeView volume) =>
-        wanted.Volumes?.Contains(volume.Name, StringComparer.Ordinal) == true ||
-        (wanted.Selector is { } selector && LabelSelector.Matches(selector, volume.Labels));
 
     // The daemon's clock may be ahead of this host's.
     private DateTimeOffset NowAfter(IEnumerable<DateTimeOffset> moments) =>

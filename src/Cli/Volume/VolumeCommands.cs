@@ -72,7 +72,7 @@ internal sealed class VolumeCommands(CompletionNames names)
         var options = new VolumeCreateOptions(names);
         var command = new Verb("create", "Create a volume",
             "The new volume reads as zeros, unless you fill it from a snapshot, an image or a backup. Its " +
-            "block size and checksum setting cannot be changed later.",
+            "block size cannot be changed later.",
             examples:
             [
                 "volume create db --size 100G --replicas 3 --failover auto",
@@ -364,7 +364,7 @@ internal sealed class VolumeCommands(CompletionNames names)
         var renamed = new Argument<string>("NEW") { Description = "New name of the volume" };
         return new Verb("rename", "Rename a detached volume",
             "The volume keeps its snapshots and schedules. If NEW is the former name of another volume, it " +
-            "gets that one's schedules too.",
+            "gets that one's schedules too, and its labels if it has none.",
             examples: ["volume rename db db-old"])
         {
             name, renamed, Idempotency.IfExists,

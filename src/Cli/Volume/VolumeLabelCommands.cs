@@ -74,7 +74,6 @@ internal sealed class VolumeLabelCommands(CompletionNames names)
         });
     }
 
-    /// <summary>Changes the labels, and warns of each backup schedule that then leaves the volume.</summary>
     private static async Task<VolumeView> LabelAsync(AdminSession session, string volume, LabelChange change)
     {
         VolumeView? before = await Idempotency.FindAsync(
@@ -85,17 +84,7 @@ internal sealed class VolumeLabelCommands(CompletionNames names)
             session.Confirm(loss, "volume", volume);
         }
 
-        VolumeView after =
-            await session.Cluster.CallAsync(VolumeApi.LabelVolume.For(volume), change, session.Ended);
-        foreach (ScheduledBackupsView ended in (before?.ScheduledBackups ?? []).ExceptBy(
-            after.ScheduledBackups?.Select(one => one.Schedule) ?? [], one => one.Schedule,
-            StringComparer.Ordinal))
-        {
-            session.Output.Remark(
-                $"qublk: schedule {ended.Schedule} no longer backs up {volume} to {ended.Repository}");
-        }
-
-        return after;
+        return await session.Cluster.CallAsync(VolumeApi.LabelVolume.For(volume), change, session.Ended);
     }
 
     private static IEnumerable<string> TermsOf(IEnumerable<string> arguments) =>

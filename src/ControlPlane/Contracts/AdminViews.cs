@@ -248,6 +248,9 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>The last trial restore, good or not; null for none.</summary>
     public BackupOutcome? LastTrialRestore { get; init; }
 
+    /// <summary>True if it is on encrypted disks, and on none that is known to be plain.</summary>
+    public bool? IsEncrypted { get; init; }
+
     /// <summary>True if guests see a hash of its name as its serial number; otherwise absent.</summary>
     public bool? HasHashedSerial { get; init; }
 

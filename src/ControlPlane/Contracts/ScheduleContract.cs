@@ -67,6 +67,9 @@ internal sealed record NamedSchedule
     /// How its last run for a volume has ended; null before the first. Only in that volume.
     /// </summary>
     public BackupOutcome? LastRun { get; init; }
+
+    public bool Covers(VolumeView volume) => Volumes?.Contains(volume.Name, StringComparer.Ordinal) == true ||
+        (Selector is not null && LabelSelector.Matches(Selector, volume.Labels));
 }
 
 /// <summary>Regular backups. All paths are absolute, and on the node that runs it.</summary>

@@ -223,6 +223,9 @@ internal sealed record RangePage(bool IsKnown, IReadOnlyList<long> Ranges, long?
     /// <summary>The most ranges on a page; its JSON stays below 1 MiB.</summary>
     public const int MaxRanges = 16384;
 
+    /// <summary>True if a cut's volume has lost writes that it had at the mark; else absent.</summary>
+    public bool? IsLost { get; init; }
+
     /// <summary>The page with the ranges that begin at or after an offset.</summary>
     /// <param name="all">The whole list; null for an unknown mark.</param>
     /// <param name="fromBytes">The offset.</param>

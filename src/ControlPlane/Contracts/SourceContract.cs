@@ -32,6 +32,9 @@ internal sealed record SourceView(
     /// </summary>
     public string? Successor { get; init; }
 
+    /// <inheritdoc cref="VolumeView.IsEncrypted"/>
+    public bool? IsEncrypted { get; init; }
+
     public static SourceView Of(VolumeRecord volume) => new(
         volume.Name, volume.Id, volume.Configuration.SizeBytes, volume.BlockBytes,
         volume.WasCreatedWithChecksums,

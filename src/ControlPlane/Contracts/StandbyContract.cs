@@ -121,7 +121,7 @@ internal sealed record StandbyView
     /// </summary>
     public string? Fallback { get; init; }
 
-    /// <summary>The snapshots with what was written here before it followed; absent for none.</summary>
+    /// <summary>The snapshots with writes that the source may lack; absent for none.</summary>
     public string? Diverged { get; init; }
 
     /// <summary>Why the last round has failed; absent if it has not.</summary>

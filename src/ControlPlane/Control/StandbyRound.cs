@@ -33,6 +33,9 @@ internal interface IStandbySites
     /// <summary>Whether the sources hold just what they held at some cuts; null if that is unknown.</summary>
     Task<bool?> AreUnchangedAsync(IReadOnlyList<ReadingView> cuts);
 
+    /// <summary>Whether a source has lost writes that its standby has received.</summary>
+    Task<bool> HaveLostAsync(IReadOnlyList<ReadingView> cuts);
+
     /// <summary>Cuts the sources at one moment, and keeps the cuts while they are used.</summary>
     Task WithCutsAsync(Func<IReadOnlyList<ReadingView>, Task> use);
 
@@ -49,6 +52,9 @@ internal sealed class StandbyRound(StandbyRecord standby, IStandbySites sites)
 {
     /// <summary>The standby's version, as this round has left it.</summary>
     public ulong Version { get; private set; } = standby.Version;
+
+    /// <summary>Called when the newest point is kept, because a source has lost writes.</summary>
+    public Action? OnKept { get; init; }
 
     public async Task RunAsync()
     {
@@ -76,7 +82,15 @@ internal sealed class StandbyRound(StandbyRecord standby, IStandbySites sites)
             throw new CommandException(ExitCode.Failure, "the source has cut the wrong volumes");
         }
 
-        Version = await sites.ExecuteAsync(new BeginRound(standby.Id, Version));
+        // The standby may have the only copy of those writes.
+        bool keepsPoint = sites.State.Level >= ClusterRules.Level && standby.Point is { IsFallback: false } &&
+            standby.Diverged != standby.Point.Name && await sites.HaveLostAsync(cuts);
+        Version = await sites.ExecuteAsync(new BeginRound(standby.Id, Version) { KeepsPoint = keepsPoint });
+        if (keepsPoint)
+        {
+            OnKept?.Invoke();
+        }
+
         List<PullResult> results = [];
         foreach ((VolumeRecord volume, ReadingView cut) in Volumes().Zip(cuts))
         {

@@ -73,8 +73,8 @@ internal static class StandbyCauses
         if (s.Facts.View.Standby is { Diverged: { } name } standby)
         {
             yield return Findings.Of(FindingCode.StandbyDiverged, Severity.Note,
-                $"snapshot {name} keeps what standby {s.Volume} had before it began to follow, with " +
-                "writes that its source may lack. " + (standby.Point is null
+                $"snapshot {name} keeps what standby {s.Volume} had before, with writes that its source " +
+                "may lack. " + (standby.Point is null
                     ? "It is the only complete state until a recovery point has arrived."
                     : "Delete it when you have saved what you need."),
                 OperatorCommand.ListSnapshots(s.Volume));

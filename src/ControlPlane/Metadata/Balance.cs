@@ -35,7 +35,7 @@ internal static class Balance
         List<VolumeRecord> volumes = [.. state.Volumes.Where(volume =>
             volume is { Standing: VolumeStanding.Ready, Configuration.Next: null, Wanted: null })];
         HashSet<string> encrypted = [.. volumes
-            .Where(one => DiskChoice.StaysEncrypted(rooms, one, one.Policies.Class)).Select(one => one.Name)];
+            .Where(one => DiskChoice.StaysEncrypted(rooms, one)).Select(one => one.Name)];
         var moves = new List<ReplicaMove>();
         while ((Best(state, volumes, loads, encrypted, mayLeaveHost: false) ??
             Best(state, volumes, loads, encrypted, mayLeaveHost: true)) is { } move)

@@ -97,7 +97,11 @@ internal static partial class ClusterMachine
             ? Change.Not(CommandStatus.Refused,
                 $"snapshot {bare.Name}@{point.Name} has too few copies, so the next round waits until a " +
                 $"write quorum of replicas has one; see 'qublk snapshot list {bare.Name}'")
-            : Change.To(WithStandby(state, standby, standby with { IsReceiving = true })));
+            : Change.To(WithStandby(state, standby, Keeping(standby, begin) with { IsReceiving = true })));
+
+    private static StandbyRecord Keeping(StandbyRecord standby, BeginRound begin) =>
+        !begin.KeepsPoint || standby.Point is not { } point ? standby
+        : standby with { Diverged = point.Name, KeptPoints = [.. standby.KeptPoints ?? [], point.Name] };
 
     private static Change Apply(ClusterState state, EndRound end) =>
         Find(state, end.Standby, end.Version, out StandbyRecord standby) ??

@@ -19,8 +19,8 @@ internal static class CommandLevels
         EndJobStep { Cancels: true } or
         ChangeVolume { VerifiesEveryRead: not null } or ChangeVolume { IsConverted: not null } or
         CreateVolume { Policies.Scrub.IsNever: true } or SetPolicies { Policies.Scrub.IsNever: true } or
-        ChangeStandby { Trouble: not null } or
-        BeginStandby { Standby.StoredTrouble: not null } ||
+        ChangeStandby { Trouble: not null } or BeginRound { KeepsPoint: true } or
+        BeginStandby { Standby: { StoredTrouble: not null } or { KeptPoints: not null } } ||
         (command is RecordSnapshots { Snapshots: { } all } &&
             all.Any(one => one?.Snapshot?.ExpiresAt is not null));
 

@@ -22,7 +22,7 @@ internal sealed class DiskChoice(
         ClusterState state, IReadOnlyList<NodeCapacity> rooms, VolumeRecord volume) =>
         new(state, rooms, volume.Configuration.SizeBytes, volume.Policies.Class)
         {
-            NeedsEncryption = StaysEncrypted(rooms, volume, volume.Policies.Class),
+            NeedsEncryption = StaysEncrypted(rooms, volume),
         };
 
     /// <summary>Whether some of a volume's disks are encrypted, and none is known to be plain.</summary>
@@ -30,19 +30,19 @@ internal sealed class DiskChoice(
     public static bool AreEncrypted(IEnumerable<bool?> disks) =>
         disks.OfType<bool>().Distinct().ToArray() is [true];
 
-    /// <summary>
-    /// Whether new copies of a volume's data need encrypted disks. A class without any encrypted disk is the
-    /// operator's choice against that.
-    /// </summary>
-    public static bool StaysEncrypted(IReadOnlyList<NodeCapacity> rooms, VolumeRecord volume, string? wanted)
-    {
-        IEnumerable<bool?> own =
-            from room in rooms
-            where volume.Replicas.Any(replica => replica.IsOn(room.Node, room.Disk))
-            select room.IsEncrypted;
-        return AreEncrypted(own) &&
-            rooms.Any(room => room.IsEncrypted == true && DiskRecord.Suits(room.Class, wanted));
-    }
+    public static bool IsEncrypted(IReadOnlyList<NodeCapacity> rooms, VolumeRecord volume) => AreEncrypted(
+        from room in rooms
+        where volume.Replicas.Any(replica => replica.IsOn(room.Node, room.Disk))
+        select room.IsEncrypted);
+
+    /// <summary>Whether new replicas of a volume need encrypted disks.</summary>
+    public static bool StaysEncrypted(IReadOnlyList<NodeCapacity> rooms, VolumeRecord volume) =>
+        IsEncrypted(rooms, volume) && !IsPlainClass(rooms, volume.Policies.Class);
+
+    /// <summary>Whether a class has no encrypted disk, which is the operator's choice against them.</summary>
+    public static bool IsPlainClass(IReadOnlyList<NodeCapacity> rooms, string? diskClass) =>
+        diskClass is not null &&
+        !rooms.Any(room => room.IsEncrypted == true && DiskRecord.Suits(room.Class, diskClass));
 
     /// <summary>Whether a replica lies on a disk that is not of its volume's class.</summary>
     public static bool HasWrongClass(ClusterState state, VolumeRecord volume, ReplicaRecord replica) =>
@@ -95,7 +95,7 @@ internal sealed class DiskChoice(
         ofClass = Array.FindAll(ofClass, disk => !NeedsEncryption || disk.IsEncrypted == true);
         if (ofClass.Length == 0)
         {
-            return disks[0] with { Refusal = "has no encrypted disk for a volume that is encrypted so far" };
+            return disks[0] with { Refusal = "has no encrypted disk, and no class admits a plain one" };
         }
 
         NodeCapacity[] fit = Array.FindAll(

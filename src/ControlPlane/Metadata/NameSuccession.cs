@@ -1,3 +1,5 @@
+using Ublk.Common;
+
 namespace Ublk.ControlPlane.Metadata;
 
 /// <summary>
@@ -17,11 +19,13 @@ internal sealed class NameSuccession(ClusterState state, VolumeRecord renamed)
             $"{ClusterRules.MaxGroupVolumes} are backed up at one moment; first set it with the new volumes"
         : null;
 
-    /// <summary>The volume with its own schedules.</summary>
+    /// <summary>The volume with its own schedules, and the labels by which others select it.</summary>
     public VolumeRecord Volume => renamed with
     {
         SnapshotSchedule = renamed.SnapshotSchedule ?? InheritedSnapshots(),
         BackupSchedule = renamed.BackupSchedule ?? InheritedBackups(),
+        StoredPolicies =
+            (renamed.Policies with { Labels = renamed.Policies.Labels ?? InheritedLabels() }).ToStore(),
     };
 
     /// <summary>The state whose named schedules list the volume.</summary>
@@ -42,6 +46,12 @@ internal sealed class NameSuccession(ClusterState state, VolumeRecord renamed)
     // A schedule takes over the snapshots that it has left, and might delete them.
     private bool HasSnapshotsOf(string schedule) =>
         renamed.Snapshots.Any(one => one.Rules?.Any(rule => rule.Schedule == schedule) == true);
+
+    // Not those of a claim, and not if a schedule might take over what the volume has.
+    private IReadOnlyDictionary<string, string>? InheritedLabels() =>
+        renamed.Backups is not null || renamed.Snapshots.Any(one => one.IsScheduled) ? null
+        : _formers.Select(one => one.Policies.Labels).FirstOrDefault(
+            labels => labels?.Keys.Any(ClaimLabels.IsOfDriver) == false);
 
     private SnapshotScheduleRecord? InheritedSnapshots() => HasSnapshotsOf("") ? null
         : _formers.Select(one => one.SnapshotSchedule).FirstOrDefault(one => one is not null);

@@ -94,8 +94,11 @@ internal sealed record StandbyRecord
     /// <summary>Whether the next round demotes the source, and ends with a promotion.</summary>
     public bool IsSwitching { get; init; }
 
-    /// <summary>The snapshot with what its volumes had before they began to follow; null for none.</summary>
+    /// <summary>The newest snapshot with writes that its source may lack; null for none.</summary>
     public string? Diverged { get; init; }
+
+    /// <summary>The points with writes that the source has lost. They do not expire. Null for none.</summary>
+    public IReadOnlyList<string>? KeptPoints { get; init; }
 
     [JsonPropertyName("trouble")]
     public StandbyTrouble? StoredTrouble { get; init; }
@@ -135,7 +138,12 @@ internal sealed record ChangeStandby(string Standby, ulong Version) : ClusterCom
 }
 
 /// <summary>Lets a round write to a standby's volumes.</summary>
-internal sealed record BeginRound(string Standby, ulong Version) : ClusterCommand;
+internal sealed record BeginRound(string Standby, ulong Version) : ClusterCommand
+{
+    /// <summary>Whether the newest point stays until an operator deletes it.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool KeepsPoint { get; init; }
+}
 
 /// <summary>A standby's volumes hold a point, durably.</summary>
 /// <param name="Common">For each member.</param>

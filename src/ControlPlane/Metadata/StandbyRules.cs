@@ -41,6 +41,11 @@ internal static class StandbyRules
     public static bool IsPoint(string name, bool isScheduled) =>
         isScheduled && name.StartsWith($"{PointPrefix}-", StringComparison.Ordinal);
 
+    /// <summary>Whether a snapshot has writes that the source may lack, so that nothing drops it.</summary>
+    public static bool Keeps(this StandbyRecord standby, string snapshot) =>
+        standby.Diverged == snapshot ||
+        standby.KeptPoints?.Contains(snapshot, StringComparer.Ordinal) == true;
+
     /// <summary>Whether it has never held a moment of its source.</summary>
     public static bool IsFirstCopy(this StandbyRecord standby) => standby.Point is not { IsFallback: false };
 
@@ -111,6 +116,7 @@ internal static class StandbyRules
         return Surplus(
                 [.. points.Select(one => (one.Name, one.TakenAt))], standby.Point?.Name, standby.Policy.Keep,
                 standby.Policy.KeepHourly)
+            .Where(name => !standby.Keeps(name))
             .Select(name => volume.Snapshot(name)!).Union(points.Where(one => !one.CopiesIn(state).Any()));
     }
 

@@ -11,7 +11,7 @@ internal static partial class VolumeScheduler
     /// <summary>The name of that system, for a sentence; null if an operator chooses.</summary>
     public static string? Of(string name, IReadOnlyDictionary<string, string>? labels, FailoverPolicy policy)
     {
-        if (labels?.Keys.Any(key => key.StartsWith(ClaimLabels.Prefix, StringComparison.Ordinal)) == true)
+        if (labels?.Keys.Any(ClaimLabels.IsOfDriver) == true)
         {
             return "Kubernetes";
         }

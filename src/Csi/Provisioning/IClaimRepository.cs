@@ -29,6 +29,9 @@ internal interface IClaimBackup : IAsyncDisposable
 
     bool HasData { get; }
 
+    /// <summary>Whether its volume was on encrypted disks.</summary>
+    bool WasEncrypted { get; }
+
     /// <summary>Those that its volume had.</summary>
     IReadOnlyDictionary<string, string> Labels { get; }
 

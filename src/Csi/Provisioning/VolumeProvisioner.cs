@@ -67,7 +67,11 @@ internal sealed class VolumeProvisioner(AdminClient daemon, CreateOptionsReader 
 
         bool isUnused = !backup.HasData && backup.Labels.ContainsKey(DriverNames.UnformattedLabel);
         wanted = With(wanted, DriverNames.UnformattedLabel, isUnused ? DriverNames.Untouched : null);
-        return wanted with { Filling = source, BlockBytes = backup.BlockBytes };
+        return wanted with
+        {
+            Filling = source, BlockBytes = backup.BlockBytes,
+            WasEncrypted = backup.WasEncrypted ? true : null,
+        };
     }
 
     /// <summary>The volume of which this one is a clone; null if there is no such clone.</summary>

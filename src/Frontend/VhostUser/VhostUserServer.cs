@@ -49,6 +49,9 @@ public sealed class VhostUserServer : IAsyncDisposable
     /// <summary>Whether a front-end is connected.</summary>
     public bool IsConnected => !_serving.IsCompleted;
 
+    /// <summary>Whether the connected guest comes from another attachment, and gets only errors.</summary>
+    public bool HasOutdatedGuest => Volatile.Read(ref _session)?.Device.IsOutdated == true;
+
     /// <summary>From now on, new and failed requests are left to the next daemon.</summary>
     public Task BeginLeaveAsync() => _loop.InvokeAsync(() =>
     {

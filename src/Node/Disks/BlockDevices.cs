@@ -25,6 +25,10 @@ internal static class BlockDevices
     public static string[] PartsOf(string device) =>
         Directory.Exists($"{device}/slaves") ? Directory.GetFileSystemEntries($"{device}/slaves") : [];
 
+    /// <summary>The file behind a loop device; null for any other device.</summary>
+    public static string? LoopFileOf(string device) => File.Exists($"{device}/loop/backing_file")
+        ? File.ReadAllText($"{device}/loop/backing_file").TrimEnd('\n') : null;
+
     /// <summary>MAJOR:MINOR; null if it is no device.</summary>
     public static string? NumberOf(string device) =>
         File.Exists($"{device}/dev") ? File.ReadAllText($"{device}/dev").TrimEnd() : null;

@@ -31,10 +31,9 @@ internal static class EncryptedDevice
             return true;
         }
 
-        if (Directory.Exists($"{device}/loop"))
+        if (BlockDevices.LoopFileOf(device) is { } file)
         {
             // A disk in a file. In a container, the file's path may mean something else, or nothing.
-            string file = File.ReadAllText($"{device}/loop/backing_file").TrimEnd('\n');
             string[] outer = BlockDevices.Under(file);
             return !Array.Exists(outer, one => BlockDevices.NumberOf(one) == BlockDevices.NumberOf(device)) &&
                 AreEncrypted(outer);

@@ -32,20 +32,25 @@ internal static class DiskProbe
     // A slow card would take minutes for all the writes.
     private static readonly TimeSpan s_measureLimit = TimeSpan.FromSeconds(2);
 
-    private static readonly string[] s_forgetful = ["tmpfs", "ramfs", "rootfs"];
-
-    /// <summary>Refuses a new disk that is known to lose data at a reboot or a power cut.</summary>
+    /// <summary>Refuses a new disk that loses data at a reboot, a power cut or an upgrade.</summary>
     /// <param name="checks">The results of <see cref="Run"/>.</param>
     public static void RequireLasting(
         string directory, IReadOnlyList<CheckReport> checks, NodeSettings settings)
     {
-        if (settings.Volatile == OnOff.Off && checks.FirstOrDefault(
+        if (settings.Volatile == OnOff.On)
+        {
+            return;
+        }
+
+        if (checks.FirstOrDefault(
             check => check is { Result: CheckReport.Failed, Name: Filesystem or DiskRules.FlushCheck })
             is { } failed)
         {
             throw CommandException.Unchanged($"{directory} would lose data ({failed.Detail})",
                 $"{failed.Advice}; to accept it, turn the daemon's setting 'volatile' on");
         }
+
+        ContainerLayer.RequireOutside(directory, "the directory");
     }
 
     /// <summary>Runs the checks, which take a second or two.</summary>
@@ -95,8 +100,7 @@ internal static class DiskProbe
     public static string Summary(IEnumerable<CheckReport> checks) =>
         string.Join("; ", checks.Select(check => $"{check.Name}: {check.Detail}"));
 
-    public static bool IsInMemory(DriveInfo drive) =>
-        s_forgetful.Contains(drive.DriveFormat, StringComparer.Ordinal);
+    public static bool IsInMemory(DriveInfo drive) => MountInfo.Of(drive.Name) is { IsInMemory: true };
 
     private static CheckReport FileSystem(DriveInfo drive) =>
         IsInMemory(drive)

@@ -158,6 +158,7 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
                 $"to change that, first use: qublk volume unshare {volume} {to.Name}");
         }
 
+        await SharingCheck.RequireSafeAsync(cluster, observed, record, cancellationToken);
         _ = await cluster.AskAsync(
             to.Id, NodeRpcs.Attach, At(request.Nbd, peerRequest) with { IsShare = true }, cancellationToken);
         return await cluster.ChangedVolumeAsync(volume, cancellationToken);

@@ -348,6 +348,7 @@ internal sealed class ObservedCluster
             Degrade = volume.Degrade,
             IsLatched = volume.IsLatched ? true : null,
             HasHashedSerial = volume.HasHashedSerial ? true : null,
+            IsEncrypted = DiskChoice.IsEncrypted(Rooms, volume) ? true : null,
             Standing = volume.Standing,
             Filling = volume.Filling,
             Origin = volume.Origin ?? (volume.Restored is [var oldest, ..] ? oldest.Filling : null),

@@ -133,7 +133,7 @@ internal sealed class VolumeService(
         bool shares = clone is { Shareable.Count: > 0 };
         ReplicaGoal goal = GoalOf(request, observed.State);
         DegradePolicy degrade = request.Degrade ?? DegradeRules.UsualFor(observed.State, goal.Replicas);
-        DiskChoice disks = DisksFor(request, goal, observed, clone);
+        DiskChoice disks = DisksFor(request, observed, clone);
         IReadOnlyList<uint> nodes = NodesFor(request, goal, degrade, observed.State, disks);
         if (nodes.FirstOrDefault(node => observed.ReportOf(node) is null) is > 0 and uint silent)
         {
@@ -276,8 +276,7 @@ internal sealed class VolumeService(
     }
 
     // A drill's volume lies in the data directory if it can, because that is the disk which a drill fills.
-    private static DiskChoice DisksFor(
-        VolumeRequest request, ReplicaGoal goal, ObservedCluster observed, ClonePlan? clone)
+    private static DiskChoice DisksFor(VolumeRequest request, ObservedCluster observed, ClonePlan? clone)
     {
         IReadOnlyList<NodeCapacity> disks = observed.Rooms;
         if (clone is { Shareable.Count: > 0 })
@@ -290,20 +289,12 @@ internal sealed class VolumeService(
         }
 
         string? diskClass = request.Class == "" ? null : request.Class;
-        DiskChoice Choice(bool needsEncryption) =>
-            new(observed.State, disks, request.SizeBytes, diskClass) { NeedsEncryption = needsEncryption };
-        if (clone is not null)
+        bool wasEncrypted =
+            clone is null ? request.WasEncrypted == true : DiskChoice.IsEncrypted(disks, clone.Source);
+        return new(observed.State, disks, request.SizeBytes, diskClass)
         {
-            return Choice(DiskChoice.StaysEncrypted(observed.Rooms, clone.Source, diskClass));
-        }
-
-        // The data of a backup, an image or a standby's source may have been encrypted where it was.
-        DiskChoice encrypted = Choice(needsEncryption: true);
-        bool IsWanted(NodeCapacity room) => request.Nodes is [] ||
-            request.Nodes.Contains(observed.State.Node(room.Node)!.Name, StringComparer.Ordinal);
-        return request.Filling is not null &&
-            encrypted.Best.Count(room => room.Obstacle is null && IsWanted(room)) >= goal.Replicas
-            ? encrypted : Choice(needsEncryption: false);
+            NeedsEncryption = wasEncrypted && !DiskChoice.IsPlainClass(disks, diskClass),
+        };
     }
 
     private static IReadOnlyList<uint> NodesFor(

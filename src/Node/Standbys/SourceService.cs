@@ -22,7 +22,7 @@ internal sealed class SourceService(ClusterAccess cluster, SnapshotService snaps
 
     public void Map(AdminRoutes routes)
     {
-        routes.Map(SourceApi.Sources, async call => ViewsOf(await AllowedAsync(call)));
+        routes.Map(SourceApi.Sources, ListAsync);
         routes.Map(SourceApi.CutSources, async (call, request) => await snapshots.CutAsync(
             new SnapshotRequest
             {
@@ -36,8 +36,19 @@ internal sealed class SourceService(ClusterAccess cluster, SnapshotService snaps
             (call, request) => _fewThreads.StartNew(() => BlocksAsync(call, request), call.Ended).Unwrap());
     }
 
-    private static IReadOnlyList<SourceView> ViewsOf(IEnumerable<VolumeRecord> volumes) =>
-        [.. volumes.Select(SourceView.Of)];
+    private async Task<IReadOnlyList<SourceView>> ListAsync(AdminCall call)
+    {
+        ObservedCluster observed = await cluster.ObserveAsync(
+            cluster.Metadata.State, cluster.Metadata.Leader, _ => true, QueryTimeout.Short, call.Ended,
+            new ReportScope(""));
+        return
+        [
+            .. (await AllowedAsync(call)).Select(volume => SourceView.Of(volume) with
+            {
+                IsEncrypted = DiskChoice.IsEncrypted(observed.Rooms, volume) ? true : null,
+            }),
+        ];
+    }
 
     private async Task<VolumeRecord[]> AllowedAsync(AdminCall call) =>
     [
@@ -67,7 +78,7 @@ internal sealed class SourceService(ClusterAccess cluster, SnapshotService snaps
             cluster.Tell(volume.Name, EventKinds.VolumeDemoted, StandbyRules.Demoted(volume.Name));
         }
 
-        return ViewsOf(volumes.Select(volume => cluster.Metadata.State.VolumeWithId(volume.Id) ?? volume));
+        return [.. volumes.Select(one => SourceView.Of(cluster.Metadata.State.VolumeWithId(one.Id) ?? one))];
     }
 
     private async Task DigestsAsync(AdminCall call, DigestsRequest request)

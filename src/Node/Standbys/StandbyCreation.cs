@@ -130,6 +130,7 @@ internal sealed class StandbyCreation(
                 HasChecksums = source.HasChecksums, Acknowledges = source.Acknowledges,
                 OnQuorumLoss = source.OnQuorumLoss, Failover = source.Failover, Replicas = request.Replicas,
                 Class = request.Class, AllowsDegraded = true, Filling = StandbyRules.Filling,
+                WasEncrypted = source.IsEncrypted,
             }),
             CancellationToken.None);
         _created.Add(State.VolumeWithId(view.Id) ??

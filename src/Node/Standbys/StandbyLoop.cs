@@ -89,7 +89,11 @@ internal sealed partial class StandbyLoop(
             }
 
             using var sites = new StandbySites(operations, snapshots, standby, time, over);
-            round = new StandbyRound(standby, sites);
+            round = new StandbyRound(standby, sites)
+            {
+                OnKept = () => Tell(standby, EventKinds.StandbyDiverged,
+                    $"has writes that its source has lost; snapshot {standby.Point!.Name} keeps them"),
+            };
             Task running = round.RunAsync();
             await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await sites.ReleaseAsync();

@@ -84,6 +84,17 @@ internal sealed class StandbySites(
         }
     }
 
+    public async Task<bool> HaveLostAsync(IReadOnlyList<ReadingView> cuts)
+    {
+        RangePage[] pages = await Task.WhenAll(
+            from pair in standby.VolumesIn(State).Zip(cuts)
+            where pair.First.Common is not null
+            select _source.CallAsync(
+                DataApi.ReadingRanges.For(pair.Second.Id),
+                new RangeRequest(pair.First.Common!.OtherMark, FromBytes: pair.Second.SizeBytes), ended));
+        return pages.Any(page => page.IsLost == true);
+    }
+
     public async Task WithCutsAsync(Func<IReadOnlyList<ReadingView>, Task> use)
     {
         if (standby.IsReceiving)

@@ -26,6 +26,9 @@ internal interface IServedVolume
 
     Task<AttachmentReport> ReportAsync();
 
+    /// <inheritdoc cref="VolumeFrontends.DangerOfSharing"/>
+    string? DangerOfSharing();
+
     Task<TimeSpan> LeaseLeftAsync();
 
     Task<StreamPoint> PositionAsync(bool holds);

@@ -172,6 +172,24 @@ internal sealed class VolumeFrontends(
         }
     }
 
+    /// <summary>Why a second node would corrupt what is used here; null if nothing is known.</summary>
+    public string? DangerOfSharing()
+    {
+        if (_guest is { Server.HasOutdatedGuest: true })
+        {
+            return $"the guest of volume {request.Volume} has stale caches, because the volume was " +
+                "detached or written elsewhere; restart the guest before you migrate it";
+        }
+
+        bool IsOnDevice(MountInfo mount) =>
+            mount.Source == Device || mount.Source.StartsWith($"{Device}p", StringComparison.Ordinal);
+        return Device is not null && MountInfo.All().FirstOrDefault(IsOnDevice) is { } mounted
+            ? $"volume {request.Volume} is mounted at {mounted.Target}, and a second node would corrupt " +
+                "that filesystem; sharing is only for a guest's live migration. Unmount it, and use " +
+                "'qublk volume move'"
+            : null;
+    }
+
     /// <summary>Reserves the NBD export for its client if it has one, and returns how many it has.</summary>
     public Task<int> ReserveExportAsync() => _nbd?.ReserveAsync() ?? Task.FromResult(0);
 

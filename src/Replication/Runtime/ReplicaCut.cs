@@ -76,6 +76,9 @@ public sealed partial class ReplicaCut : IFrozenImage
         Task.Run<IReadOnlyList<ByteRange>?>(
             () => Problem is null ? _table.ChangedSince(since) : throw Dropped(), cancellationToken);
 
+    /// <summary>Whether the volume is sure to have lost writes that it had at an earlier moment.</summary>
+    public bool HasLost(ChangeMark mark) => _table.HasLost(mark);
+
     /// <summary>Gives the cut up, and frees its room. Reads then fail.</summary>
     /// <param name="why">The cause, for its readers.</param>
     public void Drop(string why) => Background.Start("end of a cut", DropAsync(why));

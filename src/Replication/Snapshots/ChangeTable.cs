@@ -39,6 +39,18 @@ internal sealed record ChangeTable(
     public List<ByteRange>? ChangedSince(ChangeMark since, IChangedBlocks? blocks = null) =>
         IsInPast(since) ? NewerThan(since.Sequence, blocks ?? Blocks) : null;
 
+    /// <summary>
+    /// Whether the volume has lost a moment that it once had. A replica that was away then, or was added
+    /// later, merely does not know it.
+    /// </summary>
+    public bool HasLost(ChangeMark mark)
+    {
+        int next = Array.FindIndex(History, point => point.Epoch > mark.Epoch);
+        bool mayHaveMissed =
+            next == 0 || (next > 0 && TagAt(next) is { FollowsAbsence: true } or { Writer: 0 });
+        return mark.Volume == Volume && !mayHaveMissed && !IsInPast(mark);
+    }
+
     // An import begins epochs anew, and a loss ends an epoch before what was once durable.
     private bool IsInPast(ChangeMark mark)
     {

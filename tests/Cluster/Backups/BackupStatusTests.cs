@@ -38,9 +38,9 @@ public sealed class BackupStatusTests
 
             await TypeAsync("volume label copy tier=gold");
             await TypeAsync($"backup schedule set {far} --name gold --selector tier=gold");
-            Assert.Contains(
-                "schedule gold no longer backs up",
-                (await node.TypeAsync("volume label copy tier=tin")).Done().Error);
+            (await node.TypeAsync("volume label copy tier=tin"))
+                .Refused(2, "schedule gold no longer backs up", "--yes");
+            await TypeAsync("volume label copy tier=tin --yes");
             (await node.TypeAsync($"backup schedule set {far} db"))
                 .Refused(2, $"ends the backups of db to {near}", "--yes");
             (await node.TypeAsync($"backup schedule set {far} copy --name far"))

@@ -46,7 +46,7 @@ public sealed class LostHistoryTests
     }
 
     [Fact]
-    public async Task AStandbyDropsLostWrites()
+    public async Task AStandbyKeepsLostWritesOnlyInASnapshot()
     {
         await using TestCluster a =
             await TestCluster.StartAsync(nodes: 1, set: node => node.Settings["remote"] = "on");
@@ -61,13 +61,19 @@ public sealed class LostHistoryTests
             File.Move(await TwoSites.AccessAsync(source, "b", "db"), access);
             await CopyDiskAsync(source, isCrashImage: false);
             await BootAsync(source, isAttached: true);
-            await source.FillAsync("db", 2, seed: 2);
-            await standby.DoAsync("standby", "create", "db", "--from", access, "--every", "1s", "--wait");
+            byte[] lost = [.. await source.FillAsync("db", 2, seed: 2), .. expected[(2 * Mebibyte)..]];
+            await standby.DoAsync(
+                "standby", "create", "db", "--from", access, "--every", "1s", "--keep", "1",
+                "--keep-hourly", "0", "--wait");
             await standby.TerminateAsync();
 
             await PutBackAndWriteAsync(source, isAttached: true, expected);
             await standby.StartAsync();
             await TwoSites.CaughtUpAsync(standby);
+            await TwoSites.CaughtUpAsync(standby);
+            string kept = $"{(await TwoSites.StandbyAsync(standby)).Member("diverged")}";
+            await standby.DoAsync("volume", "create", "lost", "--from", $"db@{kept}");
+            AreSame(lost, await standby.BytesAsync("lost"));
             await standby.DoAsync("standby", "promote", "db", "--force", "--yes");
             AreSame(expected, await standby.BytesAsync("db"));
         }));

@@ -69,5 +69,18 @@ public sealed class ContainerBackupTests
             Qublk.RunAsync(program, alpha.Run, ["backup", .. words]);
     });
 
+    [Fact]
+    public Task NoNodeBeginsInItsContainersLayer() => TestHost.RunAsync(1, async (host, cluster) =>
+    {
+        TestNode alpha = cluster.Alpha;
+        await alpha.TerminateAsync();
+        _ = host.Start(
+            alpha, alpha.Program, "serve", "--data", "/mnt/data", "--listen", alpha.Address, "--volatile",
+            "off");
+        await Wait.UntilAsync(
+            async () => await alpha.TryStatusAsync() is not null, () => "no daemon answers");
+        (await alpha.AskAsync("node", "init", "--address", alpha.Address)).Refused(Usage, Lost);
+    });
+
     private static string[] OfOurImage(string[] container) => ["env", "QUBLK_CONTAINER=1", .. container];
 }

@@ -53,6 +53,7 @@ public sealed class VhostUserTests : IDisposable
             await host.DoAsync("volume", "attach", "db", "--vhost-user");
             await ConnectAsync(host);
             Assert.Equal(IoError, Ring.Request(Out, 0, (TestRing.Data, Block)));
+            (await host.AskAsync("volume", "share", "db", "beta")).Refused(Busy, "restart the guest");
         });
     }
 

@@ -7,6 +7,7 @@ using Ublk.Tests.Cluster.Backups;
 using Ublk.Tests.Cluster.Findings;
 using Ublk.Tests.Cluster.Nvme;
 using Ublk.Tests.Cluster.Snapshots;
+using Ublk.Tests.Cluster.Standbys;
 using Ublk.Uring;
 using Xunit;
 
@@ -156,11 +157,10 @@ public sealed class ExposureTests
             Assert.Contains("no encrypted disk",
                 (await alpha.TypeAsync("volume create copy --from db@one --node gamma")).Error);
 
-            // Data from elsewhere goes to encrypted disks, although gamma has the least.
-            await File.WriteAllBytesAsync($"{alpha.Log}.raw", bytes[..(1 << 20)]);
-            (await alpha.TypeAsync($"volume create filled --from-image {alpha.Log}.raw")).Done();
-            Assert.DoesNotContain(
-                "gamma", TestCluster.HoldersOf(await cluster.ViewAsync("filled")), StringComparer.Ordinal);
+            string repo = $"{alpha.Log}.repo", restore = $"volume create back --from-backup {repo}:db";
+            await alpha.DoAsync("backup", "init", repo, "--no-encryption");
+            await alpha.DoAsync("backup", "run", repo, "db");
+            Assert.Contains("no encrypted disk", (await alpha.TypeAsync($"{restore} --node gamma")).Error);
 
             // Nobody can ask a dead node what its disk was.
             await cluster.Beta.KillAsync();
@@ -171,6 +171,7 @@ public sealed class ExposureTests
             // A class of plain disks is a choice.
             await cluster.Gamma.DoAsync("disk", "add", cluster.Gamma.Data, "--class", "plain");
             (await alpha.TypeAsync("volume create copy --from db@one --node gamma --class plain")).Done();
+            (await alpha.TypeAsync($"{restore} --node gamma --class plain")).Done();
         });
     }
 
@@ -189,6 +190,9 @@ public sealed class ExposureTests
             string choice = $"backup init {repository.Root} --no-encryption --if-not-exists";
             (await repository.AskAsync("run", "db", "--local")).Refused(Usage, choice);
             (await alpha.TypeAsync($"backup schedule set {repository.Root} db")).Refused(Usage, choice);
+            await alpha.DoAsync("volume", "label", "db", "tier=gold");
+            (await alpha.TypeAsync($"backup schedule set {repository.Root} --name gold --selector tier=gold"))
+                .Refused(Usage, choice);
             Assert.False(Directory.Exists($"{repository.Root}/packs"));
 
             await alpha.DoAsync(choice.Split(' '));
@@ -196,6 +200,27 @@ public sealed class ExposureTests
             (await alpha.TypeAsync($"backup schedule set {repository.Root} db")).Done();
             _ = await alpha.TellsAsync("db", "backup-not-encrypted");
         });
+    }
+
+    [Fact]
+    public async Task AnEncryptedVolumeGetsAPlainStandbyOnlyByChoice()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "mount namespaces need root");
+        await using TestCluster a = await TestCluster.StartAsync(nodes: 1, set: node =>
+        {
+            node.Settings["remote"] = "on";
+            ShowDisk(node, isEncrypted: true);
+        });
+        await using TestCluster b =
+            await TestCluster.StartAsync(nodes: 1, set: node => ShowDisk(node, isEncrypted: false));
+        await a.GuardAsync(() => b.GuardAsync(async () =>
+        {
+            await a.Alpha.DoAsync("volume", "create", "db", "--size", "1M");
+            string create = $"standby create db --from {await TwoSites.AccessAsync(a.Alpha, "b", "db")}";
+            Assert.Contains("no encrypted disk", (await b.Alpha.TypeAsync(create)).Error);
+            await b.Alpha.DoAsync("disk", "add", b.Alpha.Data, "--class", "plain");
+            (await b.Alpha.TypeAsync($"{create} --class plain --wait")).Done();
+        }));
     }
 
     [Fact]

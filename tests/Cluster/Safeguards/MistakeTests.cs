@@ -85,12 +85,16 @@ public sealed class MistakeTests
     {
         byte[] disk = Workbench.Disk(8 * Mebibyte);
         await File.WriteAllBytesAsync(bench.PathOf("old.img"), disk);
-        string id = new('1', 32), create = "\"$@\" volume create --from-image old.img --format raw";
-        (await bench.ShellAsync(alpha, "\"$@\" replica format old.img --import --checksums --replica 1 " +
-            $"--cluster {id} --volume {id} && {create} sound")).Done();
+        const string Create = "\"$@\" volume create --format raw --from-image";
+        (await bench.ShellAsync(alpha, $"{Create} old.img old")).Done();
+        await alpha.TerminateAsync();
+        (await bench.ShellAsync(alpha, $"cp -a {alpha.FolderOf(null)} copy; ln -s copy/*.img link")).Done();
+        await alpha.StartAsync();
+        await alpha.DoAsync("volume", "delete", "old", "--yes");
+        (await bench.ShellAsync(alpha, $"{Create} link sound")).Done();
         await Workbench.AssertHoldsAsync(alpha, "sound", disk, disk.Length);
-        (await bench.ShellAsync(alpha, $"printf rot 1<>old.img; {create} rotten"))
-            .Refused(BadImage, "is a replica that", "a copy of only its image");
+        (await bench.ShellAsync(alpha, $"printf rot 1<>link; {Create} link rotten"))
+            .Refused(BadImage, "is a replica that has corrupt blocks", "a copy of only its image");
         Assert.Null(await alpha.VolumeAsync("rotten"));
     });
 
@@ -138,9 +142,11 @@ public sealed class MistakeTests
         string snapshot = Assert.Single(await alpha.NamesAsync());
 
         (await alpha.TypeAsync($"volume create db-restored --from-backup {repository.Root}:{good}")).Done();
+        (await alpha.TypeAsync("volume label db tier=gold")).Done();
         (await alpha.TypeAsync("volume detach db")).Done();
         (await alpha.TypeAsync("volume rename db db-old")).Done();
         (await alpha.TypeAsync("volume rename db-restored db")).Done();
+        Assert.Equal("gold", $"{(await alpha.VolumeAsync("db"))!.Value.Member("labels")?.Member("tier")}");
         await TestCluster.UntilVolumeAsync(
             alpha, "db", db => db.Member("lastBackup") is not null && db.Member("snapshots") is not null,
             "has a backup and a snapshot");

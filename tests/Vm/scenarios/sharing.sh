@@ -30,6 +30,12 @@ cluster_begin
 within 60 cluster_has_voters 3
 node 1 volume create tank --size 32M
 node 1 volume attach tank --ublk
+mkfs.ext4 -q "$source"
+mkdir /tmp/tank
+mount "$source" /tmp/tank
+if node 1 volume share tank beta 2>/tmp/refusal; then fail 'a mounted volume was shared'; fi
+grep 'is mounted at /tmp/tank' /tmp/refusal
+umount /tmp/tank
 node 1 volume share tank beta
 head -c 1M /dev/urandom >/tmp/block
 

@@ -192,9 +192,13 @@ internal sealed partial class SnapshotStore
         });
 
     private Task<RangePage> RangesAsync(PeerRangesRequest request, CancellationToken ended) =>
-        UseAsync(request.Id, async lease => RangePage.Of(
-            await lease.RangesAsync(request.Request.Since).WaitAsync(ended),
-            request.Request.FromBytes));
+        UseAsync(request.Id, async lease =>
+        {
+            (string? since, long fromBytes) = request.Request;
+            var page = RangePage.Of(await lease.RangesAsync(since).WaitAsync(ended), fromBytes);
+            return !page.IsKnown && lease.Cut?.HasLost(SnapshotRules.Mark(since!)) == true
+                ? page with { IsLost = true } : page;
+        });
 
     private Task<bool> SaveAsync(string id, CancellationToken ended) => UseAsync(id, async lease =>
     {

@@ -240,7 +240,7 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
 
             // The operator was told that the snapshots of an ended rule stay.
             bool isNeeded = ofEndedRules.Contains((volume.Id, snapshot.Name)) || sources.Contains(copy.Key) ||
-                standby?.Diverged == snapshot.Name || standby?.Point?.Name == snapshot.Name;
+                standby?.Keeps(snapshot.Name) == true || standby?.Point?.Name == snapshot.Name;
             return user with
             {
                 Use = isNeeded ? SpaceUse.Lasting : user.Use, IsOfStandby = standby is not null,
