@@ -4,7 +4,6 @@ using Microsoft.AspNetCore.Connections;
 using Ublk.Frontend.Nbd;
 using Ublk.Uring;
 using Ublk.Wire;
-using Ublk.Wire.Blocks;
 using Ublk.Wire.Transport;
 
 namespace Ublk.Common;

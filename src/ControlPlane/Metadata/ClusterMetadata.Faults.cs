@@ -102,8 +102,8 @@ internal sealed partial class ClusterMetadata
             LogDigest? own = part?.Machine.Digest;
             if (part is not null && own is not null && own == before && own != confirmed)
             {
-                LogDigest?[] others =
-                    await Task.WhenAll(Voters.Except([Address]).Select(voter => DigestOfAsync(voter, own)));
+                LogDigest?[] others = await Task.WhenAll(
+                    Voters.Where(voter => voter != Address).Select(voter => DigestOfAsync(voter, own)));
                 if (others.Contains(own))
                 {
                     confirmed = own;

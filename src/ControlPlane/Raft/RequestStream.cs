@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
 using Ublk.Common;
-using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Raft;
 

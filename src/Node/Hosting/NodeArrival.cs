@@ -53,7 +53,7 @@ internal sealed class NodeArrival(
 
         // A voter that is down gets a later heartbeat.
         async Task TellVotersAsync() =>
-            await Task.WhenAll(voters.Select(voter => peers.TellAsync(voter, beat)))
+            await Task.WhenAll(voters.Select(Task (voter) => peers.TellAsync(voter, beat)))
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 

@@ -135,7 +135,7 @@ internal sealed class NodeService(
         record = NodeIn(cluster.Metadata.State, node);
 
         // Otherwise a later rotation has dropped the old key, and the node may present that one's already.
-        if (record.Keys.Contains(shown))
+        if (record.Keys.Contains(shown, StringComparer.Ordinal))
         {
             _ = await cluster.ExecuteAsync(
                 new ChangeNode(record.Id, record.Version) { Keys = [key] }, cancellationToken);

@@ -67,7 +67,7 @@ internal sealed class SavedStateFetch(NodeDirectory directory, TimeProvider time
     {
         var book = new AddressBook(directory.MetadataPath, () => found.State);
         string self = directory.Identity!.Address;
-        string[] asked = [.. found.Voters.Except([self]).Select(book.Resolve)];
+        string[] asked = [.. found.Voters.Where(voter => voter != self).Select(book.Resolve)];
         List<Answer> answers = [];
         for (int round = 0; round < SurvivorRounds; round++)
         {

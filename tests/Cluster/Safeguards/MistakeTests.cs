@@ -153,7 +153,8 @@ public sealed class MistakeTests
         JsonElement backup = (await alpha.VolumeAsync("db"))!.Value.GetProperty("lastBackup");
         await repository.HoldsAsync(backup.GetProperty("backup").GetString()!, bytes);
         string[] names = await alpha.NamesAsync();
-        AreSame(bytes, await alpha.BytesAsync(Assert.Single(names, name => name.StartsWith("db@"))));
+        string own = Assert.Single(names, name => name.StartsWith("db@", StringComparison.Ordinal));
+        AreSame(bytes, await alpha.BytesAsync(own));
         AreSame(spoiled, await alpha.BytesAsync(snapshot.Replace("db@", "db-old@")));
     });
 

@@ -1,6 +1,5 @@
 using System.Text.Json;
 using Ublk.ControlPlane.Contracts;
-using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;

@@ -1,6 +1,5 @@
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
-using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 

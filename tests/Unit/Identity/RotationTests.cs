@@ -72,7 +72,9 @@ public sealed class RotationTests
                 Assert.True(lost is null or CommandException or MetadataException, $"{lost}");
             }
         }));
-        Assert.Contains(other.Runtime.Credentials.Key, first.Runtime.Metadata.State.Node(2)!.Keys);
+        Assert.Contains(
+            other.Runtime.Credentials.Key, first.Runtime.Metadata.State.Node(2)!.Keys,
+            StringComparer.Ordinal);
         await other.StopAsync();
         await other.StartAsync();
         _ = await first.Operations.Nodes.RotateAsync("b", CancellationToken.None);
