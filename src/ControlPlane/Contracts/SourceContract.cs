@@ -32,7 +32,7 @@ internal sealed record SourceView(
     /// </summary>
     public string? Successor { get; init; }
 
-    /// <inheritdoc cref="VolumeView.IsEncrypted"/>
+    /// <summary>True if it is on encrypted disks; otherwise absent.</summary>
     public bool? IsEncrypted { get; init; }
 
     public static SourceView Of(VolumeRecord volume) => new(

@@ -2,6 +2,7 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Snapshots.Storage;
+using Ublk.Node.Volumes;
 
 namespace Ublk.Node.Operations;
 
@@ -12,7 +13,7 @@ internal static class SharingCheck
         new("v1/volumes/check-sharing", SnapshotJson.Default.VolumeName, PeerJson.Default.Nothing);
 
     public static void Map(RpcRoutes routes, ClusterAccess cluster) => routes.Map(s_rpc, (volume, _) =>
-        cluster.Node.FindServed(volume.Name)?.DangerOfSharing() is { } danger
+        (cluster.Node.FindServed(volume.Name) as ServedVolume)?.Frontends.DangerOfSharing() is { } danger
             ? throw new CommandException(ExitCode.Busy, danger) : Task.FromResult(Nothing.Value));
 
     /// <exception cref="CommandException">The host refuses.</exception>

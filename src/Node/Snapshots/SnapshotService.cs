@@ -262,7 +262,9 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
 
     private async Task UndoAsync(SnapshotCoordinator cut, FoundSnapshot[] recorded)
     {
-        foreach (FoundSnapshot one in recorded)
+        // Another snapshot may have got the name meanwhile.
+        foreach (FoundSnapshot one in recorded.Where(
+            one => cluster.Metadata.State.Snapshot(one.Key) is { IsDeleted: false }))
         {
             await DeleteSnapshotAsync(one.Volume.Name, one.Record.Name, CancellationToken.None);
         }

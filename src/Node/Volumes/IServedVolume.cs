@@ -26,9 +26,6 @@ internal interface IServedVolume
 
     Task<AttachmentReport> ReportAsync();
 
-    /// <inheritdoc cref="VolumeFrontends.DangerOfSharing"/>
-    string? DangerOfSharing();
-
     Task<TimeSpan> LeaseLeftAsync();
 
     Task<StreamPoint> PositionAsync(bool holds);

@@ -203,8 +203,6 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
         return served;
     }
 
-    public string? DangerOfSharing() => _frontends.DangerOfSharing();
-
     /// <summary>The status of the attachment.</summary>
     public async Task<AttachmentReport> ReportAsync()
     {

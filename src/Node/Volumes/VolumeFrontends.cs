@@ -186,7 +186,7 @@ internal sealed class VolumeFrontends(
         return Device is not null && MountInfo.All().FirstOrDefault(IsOnDevice) is { } mounted
             ? $"volume {request.Volume} is mounted at {mounted.Target}, and a second node would corrupt " +
                 "that filesystem; sharing is only for a guest's live migration. Unmount it, and use " +
-                "'qublk volume move'"
+                $"'qublk volume move {request.Volume} NODE'"
             : null;
     }
 

@@ -36,8 +36,6 @@ internal sealed class ModelServed(ModelAttachment attachment) : IServedVolume
 
     private LocalTime Time => attachment.Daemon.Time;
 
-    public string? DangerOfSharing() => null;
-
     public Task<AttachmentReport> ReportAsync() => Task.FromResult(attachment.Report());
 
     public void ForgetScrub() => attachment.Scrub.Forget();

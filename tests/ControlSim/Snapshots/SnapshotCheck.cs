@@ -26,6 +26,9 @@ internal sealed class SnapshotCheck(World world) : Check
     /// <summary>The IDs of the undo snapshots that an operator has kept.</summary>
     public HashSet<string> Kept { get; } = new(StringComparer.Ordinal);
 
+    /// <summary>The names of those whose command has not succeeded, and so may take them back.</summary>
+    public List<string> Taking { get; } = [];
+
     public long LastFaultMs { get; private set; }
 
     public static bool IsReadable(ModelImage copy) => copy is { IsSound: true, Disk.IsLost: false } &&
@@ -37,7 +40,7 @@ internal sealed class SnapshotCheck(World world) : Check
         (SnapshotKey key, Known known) = _known.Where(one => one.Value.Record is var record &&
             (record.Name, record.Mark, record.TakenAt) == (view.Name, view.Mark, view.TakenAt))
             .MaxBy(one => (one.Value.IsConfirmed, one.Value.CopiesMade));
-        known.IsConfirmed = true;
+        (known.IsConfirmed, known.IsAcknowledged) = (true, true);
         if (view.State == SnapshotState.Safe && known.CopiesMade < NeededBy(key, step.States))
         {
             world.Fail("called safe", $"{view.Name} is called safe with {known.CopiesMade} copies");
@@ -260,6 +263,11 @@ internal sealed class SnapshotCheck(World world) : Check
             return true;
         }
 
+        if (Taking.Contains(snapshot.Name, StringComparer.Ordinal) && !_known[key].IsAcknowledged)
+        {
+            return true;
+        }
+
         if (ScheduledSnapshot.Among([snapshot]).FirstOrDefault() is { } scheduled)
         {
             _ = world.Reached.Add(Expiry);
@@ -321,6 +329,9 @@ internal sealed class SnapshotCheck(World world) : Check
 
         /// <summary>Whether the metadata or a command's reply has shown it.</summary>
         public bool IsConfirmed { get; set; }
+
+        /// <summary>Whether its own command has succeeded.</summary>
+        public bool IsAcknowledged { get; set; }
 
         public bool IsDeleted { get; set; }
 

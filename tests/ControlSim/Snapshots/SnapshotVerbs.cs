@@ -84,11 +84,15 @@ internal static class SnapshotVerbs
     private static async Task TakeAsync(Step step, string[] volumes)
     {
         long beganMs = step.World.NowMs;
+        string name = $"s{step.Random.Next(1000)}";
+        List<string> taking = step.World.Check<SnapshotCheck>().Taking;
+        taking.Add(name);
         IReadOnlyList<SnapshotView> taken = await step.CallAsync(SnapshotApi.CreateSnapshot, new()
         {
-            Volumes = volumes, Name = $"s{step.Random.Next(1000)}", Local = true,
+            Volumes = volumes, Name = name, Local = true,
             Copies = step.Random.OneIn(6) ? step.Random.Next(1, 3) : null,
         });
+        _ = taking.Remove(name);
         RequirePresent(step, [.. taken.Select(one => one.Mark)], beganMs);
         foreach (SnapshotView view in taken)
         {
