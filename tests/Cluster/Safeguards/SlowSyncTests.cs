@@ -61,7 +61,7 @@ public sealed class SlowSyncTests
 
             // A command fails if its leader is lost meanwhile.
             await cluster.Alpha.DoAsync("node", "cordon", "beta");
-            await cluster.Gamma.DoAsync("node", "uncordon", "beta");
+            await cluster.Alpha.DoAsync("node", "uncordon", "beta");
             Assert.Equal(cluster.Alpha, await cluster.LeaderAsync(cluster.Beta));
             foreach (TestNode node in slow)
             {
