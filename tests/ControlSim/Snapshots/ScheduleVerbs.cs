@@ -35,7 +35,7 @@ internal static class ScheduleVerbs
     private static SnapshotScheduleSettings AnyRules(Step step) => step.Random.OneIn(2)
         ? new(Hourly: step.Random.Next(1, 3)) : new(step.Random.Next(2), Daily: step.Random.Next(1, 4));
 
-    private static Task SetOwnAsync(Step step) => step.ChangeAsync(
+    public static Task SetOwnAsync(Step step) => step.ChangeAsync(
         SnapshotApi.ScheduleSnapshots.For(step.Name), AnyRules(step),
         now => now.SnapshotSchedule is not null);
 

@@ -49,6 +49,12 @@ internal static class StandbyVerbs
             return;
         }
 
+        // Only a scheduled snapshot can be pushed out by the way back.
+        if (step.Random.OneIn(2))
+        {
+            _ = await StepIn(step.Cluster, step).TryAsync(ScheduleVerbs.SetOwnAsync);
+        }
+
         await Where(SiteRole.Standby, step.Random.OneIn(2) ? SwitchAsync : ForceAsync)(there);
         _ = await Task.WhenAll(
             step.World.Clusters.Select(cluster => StepIn(cluster, step).TryAsync(SnapshotVerbs.WriteAsync)));
