@@ -36,10 +36,16 @@ internal sealed class SafetyTrial(Step step)
         }
 
         await _world.Time.DelayAsync(2000);
-        _ = await step.CallAsync(VolumeApi.LabelVolume.For(step.Name), new()
+
+        // Only a closed port shows without a change.
+        if (silent.Silence == Silence.HungLog || step.Random.OneIn(2))
         {
-            Labels = new Dictionary<string, string>(StringComparer.Ordinal) { ["trial"] = "yes" },
-        });
+            _ = await step.CallAsync(VolumeApi.LabelVolume.For(step.Name), new()
+            {
+                Labels = new Dictionary<string, string>(StringComparer.Ordinal) { ["trial"] = "yes" },
+            });
+        }
+
         await _world.Time.DelayAsync(NoticeMs - 2000);
         await RequireShownAsync(silent);
         await StopWhatIsSafeAsync(silent);
