@@ -72,13 +72,17 @@ public static class FileExtents
         return false;
     }
 
+    /// <summary>The room that a file takes beyond what another, which need not exist, has.</summary>
+    /// <exception cref="IOException">A file cannot be opened.</exception>
+    public static long BytesBeyond(string path, string? otherPath) => BytesBeyond(path, [otherPath]);
+
     /// <summary>
     /// The room that a file takes beyond what others have at the same offsets. Over a chain of clones, each
     /// compared with the next, this counts every block once.
     /// </summary>
     /// <param name="otherPaths">The other files; they need not exist.</param>
     /// <exception cref="IOException">A file cannot be opened.</exception>
-    public static long BytesBeyond(string path, params ReadOnlySpan<string?> otherPaths)
+    public static long BytesBeyond(string path, ReadOnlySpan<string?> otherPaths)
     {
         long bytes = BlockImage.AllocatedBytesOf(path);
         List<(long Start, long End)> shared = [];
