@@ -1,5 +1,6 @@
 using Ublk.Node.Services.Host;
 using Ublk.Node.Snapshots.Scheduling;
+using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes.Devices;
 using Ublk.Uring;
 
@@ -18,6 +19,11 @@ internal static class Program
         if (arguments is [AddressHolder.Verb, string address, string lease])
         {
             return await AddressHolder.RunAsync(address, lease);
+        }
+
+        if (arguments is [FilesystemSync.Verb, .. var mounts])
+        {
+            return FilesystemSync.RunInChild(mounts);
         }
 
         if (Serves(arguments) && !ProcessSetup.IsIoFlusher && ProcessSetup.SetIoFlusher() >= 0)

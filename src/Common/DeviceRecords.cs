@@ -14,8 +14,10 @@ internal sealed class DeviceRecords(string root)
     /// <summary>The record that says what a local device serves.</summary>
     public string OfLocal(int deviceId) => Path.Combine(root, "local", $"{deviceId}.json");
 
+    public string LinkFolder => Path.Combine(root, "devices");
+
     /// <summary>The path at which a volume's device is found, whatever its number.</summary>
-    public string LinkOf(string volume) => Path.Combine(root, "devices", volume);
+    public string LinkOf(string volume) => Path.Combine(LinkFolder, volume);
 
     /// <summary>Binds a record that was just written to the disk that has its number now.</summary>
     public static void Bind(string record, int deviceId)

@@ -26,8 +26,9 @@ internal sealed partial record MountInfo(
     public bool IsInMemory => Type is "tmpfs" or "ramfs" or "rootfs";
 
     // File.ReadLines would also split at a carriage return, which the kernel does not escape.
-    public static IEnumerable<MountInfo> All() => File.ReadAllText("/proc/self/mountinfo")
-        .Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(Parse);
+    public static IEnumerable<MountInfo> All(string process = "/proc/self") =>
+        File.ReadAllText($"{process}/mountinfo").Split('\n', StringSplitOptions.RemoveEmptyEntries)
+            .Select(Parse);
 
     /// <summary>The mount that a path lies on; null if that is unknown.</summary>
     public static MountInfo? Of(string path) =>

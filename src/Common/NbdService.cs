@@ -60,14 +60,14 @@ internal sealed class NbdService
     /// <exception cref="CommandException">The address cannot be bound, or a TLS file is unusable.</exception>
     public static async Task<NbdService> BindAsync(
         Loop loop, PayloadPool pool, IReadOnlyList<NbdExport> exports, NbdOffer offer, ushort number,
-        TimeProvider time, Action<string>? tell = null, Action<string>? onFault = null)
+        TimeProvider time, Action<string>? tell = null, Action<string>? onFault = null, INbdGate? gate = null)
     {
         static void Note(string text) => Output.Note($"qublk: {text}");
 
         ExportTls? tls = offer.Tls is { } files ? ExportTls.Load(files, loop, time, tell ?? Note) : null;
         var limits = new NbdServerOptions
         {
-            Tls = tls, TlsPolicy = tls is null ? NbdTlsPolicy.None : NbdTlsPolicy.Required,
+            Tls = tls, TlsPolicy = tls is null ? NbdTlsPolicy.None : NbdTlsPolicy.Required, Gate = gate,
             OnFault = onFault is null ? null : why => ThreadPool.QueueUserWorkItem(
                 _ => onFault($"the connection of an NBD client has failed: {why}")),
         };

@@ -77,6 +77,15 @@ internal sealed class Output(bool isJson, TextWriter standard, TextWriter error)
         Table([.. columns, last], rows.Zip(values, string[] (row, value) => [.. row, value ?? "-"]));
     }
 
+    /// <summary>Call before a secret or a volume's data is printed: a shell makes files public.</summary>
+    public void KeepPrivate()
+    {
+        if (standard == Console.Out)
+        {
+            PrivateFile.CloseToOthers("/proc/self/fd/1");
+        }
+    }
+
     /// <summary>A remark that does not belong to the answer.</summary>
     public void Remark(string text) => error.WriteLine(text);
 

@@ -23,7 +23,8 @@ mkdir -p fs run
 touch disk log
 trap 'cat log >&2' ERR
 
-# As in a virtual machine, requests wait while no node serves the volume.
+# As in a virtual machine, requests wait while no node serves the volume. The nodes know this QEMU only by its
+# loader's name, so they let it return like a guest on another host.
 "${command[@]}" --blockdev "driver=nbd,node-name=volume,server.type=unix,server.path=$directory/server,\
 export=$2,reconnect-delay=600,open-timeout=60" --export "type=fuse,id=disk,node-name=volume,\
 mountpoint=$directory/disk,writable=on,allow-other=off" &

@@ -103,6 +103,7 @@ internal static class AccessCommands
         {
             if (path is null)
             {
+                session.Output.KeepPrivate();
                 session.Output.Text(file.Text());
             }
             else

@@ -28,6 +28,7 @@ internal static class LoginCommands
         }.Changes(async session =>
         {
             LoginView login = await CreateAsync(session, session.Value(name));
+            session.Output.KeepPrivate();
             return session.Answer(login.Password is not null, login, AdminJson.Default.LoginView, ShowNew);
         });
     }

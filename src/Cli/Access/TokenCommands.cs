@@ -31,17 +31,18 @@ internal static class TokenCommands
             examples: ["token create --ttl 30m --uses 2"])
         {
             ttl, uses,
-        }.Changes(async session => session.Answer(
-                isChanged: true,
-                await session.Cluster.CallAsync(
-                    TokenApi.CreateToken, new TokenRequest(session.Value(ttl), session.Value(uses)),
-                    session.Ended),
-                AdminJson.Default.TokenView, (token, output) =>
-                {
-                    output.Say(token.Token!);
-                    output.Remark($"token {token.Id} lets {Nodes(token.UsesLeft)} join until " +
-                        $"{token.ExpiresAt:u}; on a new node: qublk node join - --address HOST");
-                }));
+        }.Changes(async session =>
+        {
+            var request = new TokenRequest(session.Value(ttl), session.Value(uses));
+            TokenView made = await session.Cluster.CallAsync(TokenApi.CreateToken, request, session.Ended);
+            session.Output.KeepPrivate();
+            return session.Answer(isChanged: true, made, AdminJson.Default.TokenView, (token, output) =>
+            {
+                output.Say(token.Token!);
+                output.Remark($"token {token.Id} lets {Nodes(token.UsesLeft)} join until " +
+                    $"{token.ExpiresAt:u}; on a new node: qublk node join - --address HOST");
+            });
+        });
     }
 
     private static Command List() => new Command("list", "List all tokens, without their secrets").Runs(

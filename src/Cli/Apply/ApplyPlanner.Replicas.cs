@@ -33,8 +33,9 @@ internal sealed partial class ApplyPlanner
         }
 
         bool exists = _cluster.Nodes.Any(node => node.AllDisks().Any(disk => disk.Class == name));
+        var needs = new ReplicaNeeds(_wanted.SizeBytes ?? found.SizeBytes, name);
         Refuse(Key.Class, exists
-            ? _room.Choose([], 1, _wanted.SizeBytes ?? found.SizeBytes, name, requiresDomains: false, out _)
+            ? _room.Choose([], 1, needs, requiresDomains: false, out _)
             : $"no disk has the class {name}; see 'qublk disk list'");
     }
 
@@ -146,9 +147,10 @@ internal sealed partial class ApplyPlanner
     private string[] NewNodes(string[] taken, int count, long sizeBytes)
     {
         string[] nodes = [.. (_wanted.Nodes ?? []).Except(taken, StringComparer.Ordinal)];
+        var needs = new ReplicaNeeds(
+            sizeBytes, DiskClass, taken.Length == 0 && _room.IsEncryptionUsual(DiskClass, nodes));
         if (_wanted.Nodes is null && count > 0 &&
-            _room.Choose(taken, count, sizeBytes, DiskClass, _wanted.RequiresDomains, out nodes)
-                is { } problem)
+            _room.Choose(taken, count, needs, _wanted.RequiresDomains, out nodes) is { } problem)
         {
             int all = taken.Length + count;
             Refuse(_wanted.Replicas is null ? Key.Size : Key.Replicas,
@@ -157,7 +159,7 @@ internal sealed partial class ApplyPlanner
 
         foreach (string node in nodes)
         {
-            Refuse(ReplicasKey, _room.ProblemOf(node) ?? _room.Take(node, sizeBytes, DiskClass));
+            Refuse(ReplicasKey, _room.ProblemOf(node) ?? _room.Take(node, needs));
         }
 
         return nodes;

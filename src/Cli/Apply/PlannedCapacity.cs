@@ -103,11 +103,15 @@ internal sealed class PlannedCapacity
             $"'qublk node uncordon {name}'";
     }
 
+    /// <inheritdoc cref="DiskChoice.IsEncryptionUsual"/>
+    public bool IsEncryptionUsual(string? diskClass, IReadOnlyList<string> named) =>
+        DiskChoice.IsEncryptionUsual(_state, _rooms, diskClass, named);
+
     /// <summary>Takes room for a new replica. Says why not; null if it can, or the node is silent.</summary>
-    public string? Take(string name, long bytes, string? diskClass) =>
-        new DiskChoice(_state, _rooms, bytes, diskClass).Best.Where(room => room.Node == Find(name)?.Id)
+    public string? Take(string name, ReplicaNeeds needs) =>
+        BestFor(needs).Where(room => room.Node == Find(name)?.Id)
             .Select(room => room.Refusal is { } why ? $"node {name} {why}; see 'qublk disk list'"
-                : Grow(name, room.Disk, bytes)).FirstOrDefault();
+                : Grow(name, room.Disk, needs.Bytes)).FirstOrDefault();
 
     /// <summary>Takes room on a disk. Says why not; null if it can, or its node is silent.</summary>
     public string? Grow(string name, string disk, long bytes)
@@ -129,18 +133,22 @@ internal sealed class PlannedCapacity
     /// </summary>
     /// <param name="taken">The nodes that have a replica of the volume.</param>
     /// <param name="count">How many are to be chosen.</param>
-    /// <param name="bytes">Size of the volume.</param>
     /// <param name="requiresDomains">Whether each needs a failure domain of its own.</param>
     /// <param name="chosen">The nodes; empty on failure.</param>
     public string? Choose(
-        IEnumerable<string> taken, int count, long bytes, string? diskClass, bool requiresDomains,
-        out string[] chosen)
+        IEnumerable<string> taken, int count, ReplicaNeeds needs, bool requiresDomains, out string[] chosen)
     {
         string? problem = Placement.Choose(
-            _state, new DiskChoice(_state, _rooms, bytes, diskClass).Best,
-            [.. taken.Select(Find).OfType<NodeRecord>().Select(node => node.Id)], count, bytes,
+            _state, BestFor(needs),
+            [.. taken.Select(Find).OfType<NodeRecord>().Select(node => node.Id)], count, needs.Bytes,
             requiresDomains ? DomainSpread.Require : DomainSpread.Prefer, out IReadOnlyList<uint> nodes);
         chosen = [.. nodes.Select(node => _state.Node(node)!.Name)];
         return problem;
     }
+
+    private IReadOnlyList<NodeCapacity> BestFor(ReplicaNeeds needs) =>
+        new DiskChoice(_state, _rooms, needs.Bytes, needs.Class) { NeedsEncryption = needs.IsEncrypted }.Best;
 }
+
+/// <summary>What a new replica asks of its disk.</summary>
+internal sealed record ReplicaNeeds(long Bytes, string? Class, bool IsEncrypted = false);

@@ -246,7 +246,7 @@ internal sealed class BackupCheckCommands
         using BackupRepository repository = await session.OpenAsync(store);
         string? check = session.Value(_check) is { } program ? TrialRestore.FindProgram(program) : null;
         RefuseIf(
-            check is not null && repository.Config.IsEncrypted && session.Value(_scratch) is null &&
+            check is not null && PlainBackups.IsEncrypted(repository) && session.Value(_scratch) is null &&
             !EncryptedDevice.Holds(UsualScratch),
             $"the repository is encrypted, but --check would put the plain image into {UsualScratch}, " +
             "which is not", "name a directory for it with --scratch");

@@ -4,6 +4,7 @@ using Ublk.Backups.Age;
 using Ublk.Backups.S3;
 using Ublk.Cli.Help;
 using Ublk.Common;
+using Ublk.Node.Disks;
 using Ublk.Uring;
 using static Ublk.Cli.Backup.RepositoryOptions;
 
@@ -80,6 +81,24 @@ internal sealed class BackupInitCommand
         }
     }
 
+    private static void RequireOutsideVolumes(IObjectStore store)
+    {
+        string links = new DeviceRecords(RunRoot.Path).LinkFolder;
+        if (store is not DirectoryStore || !Directory.Exists(links))
+        {
+            return;
+        }
+
+        string?[] below =
+            [.. BlockDevices.Under(MountInfo.NearestTo(store.Address)).Select(BlockDevices.NumberOf)];
+        string? volume = Array.Find(
+            Directory.GetFileSystemEntries(links),
+            link => BlockDevices.Above(link).Intersect(below, StringComparer.Ordinal).Any());
+        RefuseIf(volume is not null,
+            $"{store.Address} is on volume {Path.GetFileName(volume)}, and would be lost with the cluster",
+            "use a file server, a separate disk or S3");
+    }
+
     private static int Answer(
         RepositorySession session, bool isNew, IObjectStore store, RepositoryConfig config,
         params string[] advice) => session.Output.Answer(
@@ -126,6 +145,7 @@ internal sealed class BackupInitCommand
             return await RepeatAsync(session, store, found, recipients, naming);
         }
 
+        RequireOutsideVolumes(store);
         RefuseIf(store is S3Store && naming is null && !session.Value(_noEncryption),
             $"without a key, whoever can read {store.Address} would have the data of your volumes",
             "add --key-file FILE and --naming-key-file FILE, or accept that with --no-encryption");

@@ -10,14 +10,17 @@ namespace Ublk.Cli.Backup;
 /// <summary>Keeps the data of encrypted volumes out of a repository that is plain by oversight.</summary>
 internal static class PlainBackups
 {
+    /// <summary>Whether it has a key, or lies on an encrypted disk.</summary>
+    public static bool IsEncrypted(BackupRepository repository) => repository.Config.IsEncrypted ||
+        (repository.Store is DirectoryStore && EncryptedDevice.Holds(repository.Address));
+
     /// <summary>Refuses an encrypted volume's first backup there; later ones go on.</summary>
     /// <exception cref="CommandException">Nobody has chosen that the repository is plain.</exception>
     public static async Task RequireChoiceAsync(
         RepositorySession session, BackupRepository repository, AdminClient cluster,
         Func<VolumeView, bool> isChosen)
     {
-        if (repository.Config is { IsEncrypted: true } or { IsPlainByChoice: true } ||
-            (repository.Store is DirectoryStore && EncryptedDevice.Holds(repository.Address)))
+        if (IsEncrypted(repository) || repository.Config.IsPlainByChoice)
         {
             return;
         }

@@ -20,11 +20,17 @@ internal sealed class RawImage : IFrozenImage
         _image = BlockImage.Open(path, readOnly: true, DirectMode.Off, isShared: true);
         _file = File.OpenHandle(path);
         _writes = SignOfWrites();
+
+        // A partition table counts in the sectors of its disk.
+        if (_image.IsBlockDevice && BlockDevices.SectorBytesOf(path) == ImagePieces.PageBytes)
+        {
+            BlockBytes = ImagePieces.PageBytes;
+        }
     }
 
     public long SizeBytes => ImagePieces.RoundUp(_image.SizeBytes, BlockBytes);
 
-    public int BlockBytes => ImageFiles.SectorBytes;
+    public int BlockBytes { get; } = ImageFiles.SectorBytes;
 
     public ChangeMark Mark => default;
 

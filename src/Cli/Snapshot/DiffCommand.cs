@@ -57,6 +57,7 @@ internal static class DiffCommand
             session.Cluster, request, session.Context.Time, session.Ended);
         await using var owned = image;
         Changes? changes = await SinceOption.ChangesAsync(image, text, since, session.Ended);
+        session.Output.KeepPrivate();
 
         // The console's stream would hide that the reader of a pipe has gone.
         using var standard = new SafeFileHandle(1, ownsHandle: false);

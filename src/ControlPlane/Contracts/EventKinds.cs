@@ -72,6 +72,7 @@ internal static class EventKinds
         SnapshotMissed = Warning("snapshot-missed"),
         SnapshotNotCopied = Warning("snapshot-not-copied"),
         SnapshotUnreadable = Warning("snapshot-unreadable"),
+        SnapshotUnsynced = Warning("snapshot-unsynced"),
         StandbyDiverged = Warning("standby-diverged"),
         StandbyFailed = Warning("standby-failed"),
         StandbyPromoted = Warning("standby-promoted"),

@@ -16,8 +16,11 @@ internal sealed partial class ClusterMetadata
     // Maximum number of nodes asked at once for the leader; any of them can name it.
     private const int MostAsked = 16;
 
+    private static readonly TimeSpan s_electionTime = TimeSpan.FromSeconds(5);
+
     private readonly SemaphoreSlim _turn = new(1, 1);
     private volatile Part? _part;
+    private long? _othersAnswerSince;
 
     /// <summary>Prepares this node to become a voter; does nothing if it is prepared or is one.</summary>
     /// <param name="voters">Addresses of the voters.</param>
@@ -109,7 +112,28 @@ internal sealed partial class ClusterMetadata
             throw new RaftException(RaftError.Directory, $"the log in {_files.LogPath} has lost its entries");
         }
 
+        if (IsAmong(voters) && RaftStamp.IsCopy(_files.LogPath))
+        {
+            await RequireOtherVotersAsync(voters, cancellationToken);
+        }
+
         await TakePartAsync(isFirst, cancellationToken);
+    }
+
+    // An old copy and a voter that was away are a majority that may have forgotten an exclusion. So the other
+    // voters get time to elect a leader first. They cannot if they are copies too.
+    private async Task RequireOtherVotersAsync(IReadOnlyList<EndPoint> voters, CancellationToken ended)
+    {
+        string[] others = [.. voters.Select(NodePorts.OfLog).Where(address => address != Address)];
+        MetadataView?[] views = await Task.WhenAll(others.Select(address => LookAsync(address, ended)));
+        _othersAnswerSince = views.Contains(null) ? null : _othersAnswerSince ?? _time.GetTimestamp();
+        bool haveLeader = Array.TrueForAll(views, view => view?.Leader is { } leader && leader != Address);
+        bool hadTime = _othersAnswerSince is { } since && _time.GetElapsedTime(since) >= s_electionTime;
+        if (!haveLeader && !hadTime)
+        {
+            throw new RaftException(RaftError.Copied,
+                $"the log in {_files.LogPath} is a copy, which may be old, so it waits for the other voters");
+        }
     }
 
     private async Task TakePartAsync(bool isFirst, CancellationToken cancellationToken)
@@ -150,6 +174,8 @@ internal sealed partial class ClusterMetadata
         {
             _files.Begun();
         }
+
+        RaftStamp.Renew(_files.LogPath);
 
         _logger.PartBegun();
     }

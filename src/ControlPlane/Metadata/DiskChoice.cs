@@ -28,12 +28,31 @@ internal sealed class DiskChoice(
     /// <summary>Whether some of a volume's disks are encrypted, and none is known to be plain.</summary>
     /// <param name="disks">Whether each is encrypted; null if that is unknown.</param>
     public static bool AreEncrypted(IEnumerable<bool?> disks) =>
-        disks.OfType<bool>().Distinct().ToArray() is [true];
+        disks.Aggregate((bool?)null, (all, one) => all == false ? false : one ?? all) == true;
 
-    public static bool IsEncrypted(IReadOnlyList<NodeCapacity> rooms, VolumeRecord volume) => AreEncrypted(
-        from room in rooms
-        where volume.Replicas.Any(replica => replica.IsOn(room.Node, room.Disk))
-        select room.IsEncrypted);
+    public static bool IsEncrypted(IReadOnlyList<NodeCapacity> rooms, VolumeRecord volume) =>
+        AreEncrypted(volume.Replicas.Select(replica => EncryptionOf(rooms, replica)));
+
+    /// <summary>
+    /// Whether a new volume needs encrypted disks, because most of the nodes that could store it have one. A
+    /// few hosts that happen to be encrypted are no choice for the whole cluster.
+    /// </summary>
+    /// <param name="named">The only nodes that it may use; empty for any.</param>
+    public static bool IsEncryptionUsual(
+        ClusterState state, IReadOnlyList<NodeCapacity> rooms, string? diskClass, IReadOnlyList<string> named)
+    {
+        bool[] nodes =
+        [
+            .. from room in rooms
+               let node = state.Node(room.Node)
+               where node is { IsWitness: false } && node.Disk(room.Disk) is { IsDraining: false } &&
+                   DiskRecord.Suits(room.Class, diskClass) &&
+                   (named.Count == 0 || named.Contains(node.Name, StringComparer.Ordinal))
+               group room by room.Node into disks
+               select disks.Any(disk => disk.IsEncrypted == true),
+        ];
+        return 2 * nodes.Count(hasEncrypted => hasEncrypted) > nodes.Length;
+    }
 
     /// <summary>Whether new replicas of a volume need encrypted disks.</summary>
     public static bool StaysEncrypted(IReadOnlyList<NodeCapacity> rooms, VolumeRecord volume) =>
@@ -79,6 +98,20 @@ internal sealed class DiskChoice(
         BestOn(leaving.Node, leaving) is { } room && Placement.Choose(
             state, [room], [.. volume.Replicas.Where(one => one != leaving).Select(one => one.Node)], 1,
             sizeBytes, DomainSpread.Prefer, out _) is null;
+
+    // A loop, because each view of each volume asks.
+    private static bool? EncryptionOf(IReadOnlyList<NodeCapacity> rooms, ReplicaRecord replica)
+    {
+        for (int at = 0; at < rooms.Count; at++)
+        {
+            if (replica.IsOn(rooms[at].Node, rooms[at].Disk))
+            {
+                return rooms[at].IsEncrypted;
+            }
+        }
+
+        return null;
+    }
 
     private NodeCapacity? BestOn(uint node, ReplicaRecord? leaving) =>
         rooms.Where(room => room.Node == node && leaving?.IsOn(node, room.Disk) != true).ToArray()

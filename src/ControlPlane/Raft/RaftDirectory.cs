@@ -11,6 +11,7 @@ namespace Ublk.ControlPlane.Raft;
 /// <code>
 /// lock      held while the directory is in use
 /// voter     the owner; written when the rest is complete, removed last
+/// stamp     see <see cref="RaftStamp"/>
 /// voters    the voters, as of an index
 /// snapshot  the machine's state, as of an index; not there before the first one
 /// log/      the library's files: state (term and vote), checkpoint, metadata/, data/
@@ -20,13 +21,14 @@ namespace Ublk.ControlPlane.Raft;
 /// </summary>
 internal sealed class RaftDirectory : IDisposable
 {
+    public const string IdentityName = "voter";
+
     // Sizes of the library's files in the pinned version: presence and id of the vote, term; version, two
     // indexes.
     private const int StateBytes = 37;
     private const int CheckpointBytes = 20;
     private const uint CheckpointVersion = 1;
 
-    private const string IdentityName = "voter";
     private const string VotersName = "voters";
 
     private readonly FileStream _lock;

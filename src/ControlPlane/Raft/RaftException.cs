@@ -18,6 +18,8 @@ internal enum RaftError : byte
     Faulted,
     /// <summary>The log has committed entries that the cluster has lost, so it cannot go on.</summary>
     Diverged,
+    /// <summary>Its files are a copy, which may be old.</summary>
+    Copied,
 }
 
 /// <summary>A failure of the log; the message says what to do.</summary>

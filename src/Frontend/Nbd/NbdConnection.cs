@@ -23,7 +23,7 @@ internal sealed class NbdConnection
     public NbdConnection(NbdServer server, ConnectionContext connection)
     {
         _server = server;
-        _connection = connection;
+        _connection = Accepted = connection;
         _socket = connection as RingConnection;
         _negotiation = new NbdNegotiation(server.NegotiationOptions, server.Exports);
     }
@@ -34,6 +34,9 @@ internal sealed class NbdConnection
         Serving,
         Closing,
     }
+
+    /// <summary>The connection as it came from the listener, without TLS.</summary>
+    public ConnectionContext Accepted { get; }
 
     /// <summary>Completes when the connection's socket is closed; never fails.</summary>
     public Task Ended { get; private set; } = Task.CompletedTask;

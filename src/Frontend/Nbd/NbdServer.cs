@@ -80,7 +80,7 @@ public sealed class NbdServer
     /// <summary>Connections so far.</summary>
     public long AcceptedCount { get; private set; }
 
-    /// <summary>Connections refused because there were too many.</summary>
+    /// <summary>Connections refused so far.</summary>
     public long RefusedCount { get; private set; }
 
     /// <summary>What is served.</summary>
@@ -154,6 +154,7 @@ public sealed class NbdServer
             Options.OnFault?.Invoke(complaint);
         }
 
+        Options.Gate?.OnEnded(connection.Accepted, hasHungUp: connection.Complaint is null && !_isStopping);
         _isReserved = false;
         return _connections.Remove(connection);
     });
@@ -179,10 +180,11 @@ public sealed class NbdServer
 
     private bool Begin(ConnectionContext connection)
     {
-        if (_isStopping || _isReserved || _connections.Count >= Options.MaxConnections)
+        if (_isStopping || _isReserved || _connections.Count >= Options.MaxConnections ||
+            Options.Gate?.Admits(connection) == false)
         {
             RefusedCount++;
-            connection.Abort(new ConnectionAbortedException("too many connections, or server shutdown"));
+            connection.Abort(new ConnectionAbortedException("the server refuses the connection"));
             Background.Start("refusal of an NBD client", connection.DisposeAsync().AsTask());
             return false;
         }

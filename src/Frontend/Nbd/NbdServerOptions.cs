@@ -15,6 +15,17 @@ public interface INbdTls
     ValueTask<ConnectionContext> SecureAsync(ConnectionContext connection);
 }
 
+/// <summary>Decides who may connect. Called on the loop's thread.</summary>
+public interface INbdGate
+{
+    /// <summary>Whether a new connection is served; otherwise it is closed.</summary>
+    bool Admits(ConnectionContext connection);
+
+    /// <summary>An admitted connection has closed.</summary>
+    /// <param name="hasHungUp">Whether the client has ended it in order, and the server goes on.</param>
+    void OnEnded(ConnectionContext connection, bool hasHungUp);
+}
+
 /// <summary>Limits of a server. Each is per connection unless it says otherwise.</summary>
 public sealed record NbdServerOptions
 {
@@ -23,6 +34,9 @@ public sealed record NbdServerOptions
 
     /// <summary>Secures connections; null without TLS.</summary>
     public INbdTls? Tls { get; init; }
+
+    /// <summary>Null admits every client.</summary>
+    public INbdGate? Gate { get; init; }
 
     /// <summary>
     /// Is told why a connection broke, or was closed after a client's error or timeout. Runs on the loop.

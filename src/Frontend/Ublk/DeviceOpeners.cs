@@ -9,6 +9,9 @@ namespace Ublk.Frontend.Ublk;
 /// </summary>
 public static class DeviceOpeners
 {
+    /// <summary>Whether this process may look at the open files of others.</summary>
+    public static bool CanLook => UnlessGone(() => new FileInfo("/proc/1/root").LinkTarget) is not null;
+
     /// <summary>Whether the disk or a partition is mounted, open in a process, or under a loop.</summary>
     /// <param name="disk">Its path, such as /dev/ublkb0.</param>
     public static bool Exist(string disk)

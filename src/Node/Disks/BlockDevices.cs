@@ -33,6 +33,16 @@ internal static class BlockDevices
     public static string? NumberOf(string device) =>
         File.Exists($"{device}/dev") ? File.ReadAllText($"{device}/dev").TrimEnd() : null;
 
+    /// <summary>The size of the logical sectors of the block device at a path.</summary>
+    public static int SectorBytesOf(string path)
+    {
+        string device = $"/sys/dev/block/{PathStatus.BlockDeviceAt(path)}";
+        string disk = File.Exists($"{device}/partition")
+            ? Path.GetDirectoryName(Directory.ResolveLinkTarget(device, returnFinalTarget: true)!.FullName)!
+            : device;
+        return int.Parse(File.ReadAllText($"{disk}/queue/logical_block_size"), provider: null);
+    }
+
     /// <summary>The whole drives that hold a block device, a file or a directory.</summary>
     /// <param name="path">It need not exist yet.</param>
     public static IEnumerable<string> DrivesOf(string path)
@@ -40,6 +50,22 @@ internal static class BlockDevices
         string[] devices = PathStatus.BlockDeviceAt(path) is { } number ? [$"/sys/dev/block/{number}"]
             : Under(MountInfo.NearestTo(path));
         return devices.Where(Directory.Exists).SelectMany(DrivesBelow);
+    }
+
+    /// <summary>The numbers of a block device, its partitions, and the mappings that lie on those.</summary>
+    public static IEnumerable<string> Above(string path) =>
+        PathStatus.BlockDeviceAt(path) is { } number ? NumbersAbove($"/sys/dev/block/{number}") : [];
+
+    private static IEnumerable<string> NumbersAbove(string device)
+    {
+        if (NumberOf(device) is not { } number)
+        {
+            return [];
+        }
+
+        return Directory.GetDirectories(device).Where(part => File.Exists($"{part}/partition"))
+            .Concat(Directory.GetFileSystemEntries($"{device}/holders"))
+            .SelectMany(NumbersAbove).Prepend(number);
     }
 
     private static IEnumerable<string> DrivesBelow(string link)

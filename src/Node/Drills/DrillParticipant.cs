@@ -281,7 +281,7 @@ internal sealed class DrillParticipant(DrillContext services)
         {
             Local = new LocalFacts
             {
-                Node = services.Self, Name = Node.Identity.Name, Daemon = DaemonProcess.Current,
+                Node = services.Self, Name = Node.Identity.Name, Daemon = HostProcess.Current,
                 Data = Path.GetFullPath(Node.Directory.Root), Image = ImageOf(request),
                 DeadlineNs = deadlineNs,
                 Addresses = AddressesOf(isOwn: true), PeerAddresses = AddressesOf(isOwn: false),

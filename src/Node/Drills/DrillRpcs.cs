@@ -3,6 +3,7 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Drills.Faults;
 using Ublk.Node.Drills.History;
+using Ublk.Node.Hosting;
 
 namespace Ublk.Node.Drills;
 
@@ -107,7 +108,7 @@ internal sealed record LocalFacts
 
     public required string Name { get; init; }
 
-    public required DaemonProcess Daemon { get; init; }
+    public required HostProcess Daemon { get; init; }
 
     public required string Data { get; init; }
 

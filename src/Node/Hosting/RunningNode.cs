@@ -265,7 +265,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         var volumes = new NodeVolumes(host);
         var freezes = new VolumeFreezes(host.Hook, host.Run, time);
         freezes.Resume();
-        WriterSide.Map(context.Rpcs, volumes, freezes, metadata);
+        WriterSide.Map(context.Rpcs, volumes, freezes, host);
         var rpcs = new PeerRpcClient(context.Rpcs, identity.Node, peers.To, time)
         {
             Pace = host.Replicas.Disks.First.Background,

@@ -291,9 +291,11 @@ internal sealed class VolumeService(
         string? diskClass = request.Class == "" ? null : request.Class;
         bool wasEncrypted =
             clone is null ? request.WasEncrypted == true : DiskChoice.IsEncrypted(disks, clone.Source);
+        bool isUsual = clone is null && request.Name != DrillVolume.Name &&
+            DiskChoice.IsEncryptionUsual(observed.State, disks, diskClass, request.Nodes);
         return new(observed.State, disks, request.SizeBytes, diskClass)
         {
-            NeedsEncryption = wasEncrypted && !DiskChoice.IsPlainClass(disks, diskClass),
+            NeedsEncryption = isUsual || (wasEncrypted && !DiskChoice.IsPlainClass(disks, diskClass)),
         };
     }
 

@@ -22,6 +22,9 @@ internal sealed record CutMember(
     /// <summary>The copies that are worth waiting for; a slower replica gets its copy later.</summary>
     public int Needed { get; init; } = 1;
 
+    /// <summary>Whether its host writes back its filesystems first.</summary>
+    public bool Syncs { get; init; }
+
     /// <summary>Whether its writer has no frontend.</summary>
     public bool IsUnused { get; init; }
 
@@ -66,6 +69,8 @@ internal sealed class SnapshotCoordinator(
     /// <summary>Cuts all volumes, and waits until the cuts are durable. A failure leaves none.</summary>
     public Task CutAsync(CancellationToken cancellationToken) => AllOrNothingAsync(async () =>
     {
+        _ = await Task.WhenAll(members.Where(member => member.Syncs).Select(
+            member => nodes.AskAsync(member.Writer, SnapshotRpcs.Sync, member.Volume, cancellationToken)));
         await FrozenAsync(async () =>
         {
             for (int attempt = 1; !await TryCutAsync(isLast: attempt == MostAttempts); attempt++)

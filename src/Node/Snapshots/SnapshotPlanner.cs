@@ -34,6 +34,9 @@ internal sealed class SnapshotPlanner(
     /// <summary>Whether a standby keeps its point. Nobody else cuts its volumes.</summary>
     public bool IsOfStandby { get; init; }
 
+    /// <summary>Whether a standby asks. A later round gets what the host has cached now.</summary>
+    public bool IsForRound { get; init; }
+
     /// <summary>Returns confirmed cuts.</summary>
     public async Task<SnapshotCoordinator> CutAsync(CancellationToken cancellationToken)
     {
@@ -198,6 +201,10 @@ internal sealed class SnapshotPlanner(
             request.Freeze && !volume.Attachment!.IsTemporary)
         {
             Needed = SnapshotCopies.NeededBy(volume, request.Copies),
+
+            // A host of release 0.5 does not know that request.
+            Syncs = !IsForRound && !request.Freeze && look.AttachmentOf(volume)!.Device is not null &&
+                look.ReportOf(writer!.Id)?.Level >= ClusterRules.Level,
             IsUnused = volume.Attachment!.IsTemporary,
         };
     }

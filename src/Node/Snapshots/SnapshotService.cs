@@ -111,10 +111,10 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
 
     /// <summary>Opens readings of volumes as they are at one moment.</summary>
     public async Task<IReadOnlyList<ReadingView>> CutAsync(
-        SnapshotRequest request, CancellationToken cancellationToken)
+        SnapshotRequest request, CancellationToken cancellationToken, bool isForRound = false)
     {
-        SnapshotCoordinator cut = await new SnapshotPlanner(cluster, request, isKept: false, time)
-            .CutAsync(cancellationToken);
+        var planner = new SnapshotPlanner(cluster, request, isKept: false, time) { IsForRound = isForRound };
+        SnapshotCoordinator cut = await planner.CutAsync(cancellationToken);
         return [.. cut.Members.Zip(cut.Cuts, (member, cuts) => ViewOf(
             new ReadingRequest { Volume = member.Volume.Name }, cuts[0].Node, cuts[0].Facts, cut.TakenAt,
             member.Consistency))];

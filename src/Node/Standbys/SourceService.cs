@@ -28,7 +28,7 @@ internal sealed class SourceService(ClusterAccess cluster, SnapshotService snaps
             {
                 Volumes = [.. (await NamedAsync(call, request)).Select(volume => volume.Name)], Local = true,
             },
-            call.Ended));
+            call.Ended, isForRound: true));
         routes.Map(SourceApi.DemoteSources, DemoteAsync);
         routes.MapBytes(SourceApi.ReadDigests,
             (call, request) => _fewThreads.StartNew(() => DigestsAsync(call, request), call.Ended).Unwrap());

@@ -57,8 +57,13 @@ internal sealed class VolumeFrontends(
     public string? VhostUser => _guest is null ? null : VhostUserPathOf(request);
 
     /// <summary>Whether an earlier daemon has left a device or a guest.</summary>
-    public bool HasLeftUsers =>
-        host.Run.DeviceOf(request.Volume) is not null || File.Exists(host.Run.GuestOf(request.Volume));
+    public bool HasLeftUsers => host.Run.DeviceOf(request.Volume) is not null ||
+        File.Exists(host.Run.GuestOf(request.Volume)) || NbdGuests.AreWaiting;
+
+    private NbdGuests NbdGuests => field ??= new(host.Run.NbdGuestsOf(request.Volume), process => host.Tell(
+        request.Volume, EventKinds.Outdated,
+        $"process {process} may not reconnect to volume {request.Volume}, because its guest has stale " +
+        "caches; restart it"));
 
     /// <summary>Whether another order asks for the same frontends.</summary>
     public bool AreAs(PeerAttachRequest other) => other.IsDevice == request.IsDevice &&
@@ -111,7 +116,8 @@ internal sealed class VolumeFrontends(
             var offer = new NbdOffer { Address = address, Name = request.Volume, Tls = TlsOf(request) };
             _nbd = await NbdService.BindAsync(loop, pool, [export], offer, NbdBufferGroup, host.Time,
                 text => VolumeLog.Said(host.Log, LogLevel.Information, request.Volume, "tls-files", text),
-                text => VolumeLog.Said(host.Log, LogLevel.Information, request.Volume, "nbd-client", text));
+                text => VolumeLog.Said(host.Log, LogLevel.Information, request.Volume, "nbd-client", text),
+                address.SocketPath is null ? null : NbdGuests);
         }
 
         if (request.IsDevice && _device is null)
@@ -175,7 +181,7 @@ internal sealed class VolumeFrontends(
     /// <summary>Why a second node would corrupt what is used here; null if nothing is known.</summary>
     public string? DangerOfSharing()
     {
-        if (_guest is { Server.HasOutdatedGuest: true })
+        if (_guest is { Server.HasOutdatedGuest: true } || NbdGuests.HaveStaleCaches)
         {
             return $"the guest of volume {request.Volume} has stale caches, because the volume was " +
                 "detached or written elsewhere; restart the guest before you migrate it";
@@ -246,6 +252,7 @@ internal sealed class VolumeFrontends(
         }
 
         await StopNbdAsync(isForced ? TimeSpan.Zero : NbdService.StopLimit);
+        NbdGuests.Fence();
     });
 
     /// <summary>
@@ -302,9 +309,10 @@ internal sealed class VolumeFrontends(
         await StopGuestAsync();
     });
 
-    /// <summary>Removes the device that an earlier daemon left of a lost volume, if any.</summary>
+    /// <summary>Ends the device and the guests that an earlier daemon left of a lost volume.</summary>
     public async Task DropAsync()
     {
+        NbdGuests.Fence();
         if (host.Run.DeviceOf(request.Volume) is { } left && DeviceOf(left.IsNbd) is { } device)
         {
             await Task.Run(() => device.Drop(left.Number));

@@ -39,6 +39,9 @@ internal sealed class VolumeRunDirectory(string root)
     /// <summary>The record of a volume's <see cref="GuestSocket"/>.</summary>
     public string GuestOf(string volume) => Path.Combine(_path, $"{volume}.guest");
 
+    /// <summary>The folder of a volume's <see cref="NbdGuests"/>.</summary>
+    public string NbdGuestsOf(string volume) => Path.Combine(_path, $"{volume}.nbd-guests");
+
     /// <summary>The NBD socket of a volume that is attached only for a benchmark.</summary>
     public string BenchSocketOf(string volume) => Path.GetFullPath(Path.Combine(_path, $"{volume}.bench"));
 

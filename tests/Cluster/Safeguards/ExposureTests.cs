@@ -104,6 +104,26 @@ public sealed class ExposureTests
     }
 
     [Fact]
+    public async Task ARedirectedSecretOrDiffIsPrivate()
+    {
+        await using TestCluster cluster =
+            await TestCluster.StartAsync(nodes: 1, set: node => node.Settings["remote"] = "on");
+        TestNode alpha = cluster.Alpha;
+        await alpha.ServeAsync("db");
+        await alpha.DoAsync("snapshot", "create", "db", "--name", "one");
+        string[] commands =
+            ["token create", "login create me", "access create me --role read", "backup diff db@one"];
+        foreach (string command in commands)
+        {
+            string file = $"{alpha.Log}.{command.Split(' ')[0]}";
+            string[] shell = ["-c", "umask 022; exec \"$@\" >\"$0\"", file, .. Qublk.Command];
+            (await Qublk.RunAsync(["sh"], alpha.Run, [.. shell, .. command.Split(' ')])).Done();
+            Assert.NotEqual(0, new FileInfo(file).Length);
+            Assert.False(File.GetUnixFileMode(file).HasFlag(UnixFileMode.OtherRead), command);
+        }
+    }
+
+    [Fact]
     public async Task ATrialPutsNoPlainImageOnADiskByItself()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(nodes: 2);
@@ -143,6 +163,16 @@ public sealed class ExposureTests
         await cluster.GuardAsync(async () =>
         {
             TestNode alpha = cluster.Alpha;
+            string file = $"{alpha.Log}.yaml";
+            await File.WriteAllTextAsync(
+                file, "volumes: [{name: first, size: 8M}, {name: wide, size: 8M, replicas: 4}]");
+            Assert.Contains("no encrypted disk", (await alpha.AskAsync("apply", file, "--yes")).Text);
+            Assert.Null(await alpha.VolumeAsync("first"));
+            foreach (string volume in (string[])["one", "two"])
+            {
+                await alpha.CreateAsync(volume);
+            }
+
             await alpha.ServeAsync("db", "--node", "alpha", "--node", "beta");
             byte[] bytes = new byte[(await cluster.ViewAsync("db")).GetProperty("sizeBytes").GetInt64()];
             (await alpha.FillAsync("db", 1, seed: 1)).CopyTo(bytes, 0);

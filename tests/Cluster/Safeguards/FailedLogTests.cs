@@ -231,6 +231,7 @@ public sealed class FailedLogTests
             {
                 Directory.Delete(LogOf(gamma), recursive: true);
                 Directory.Move($"{older}/raft", LogOf(gamma));
+                File.Delete($"{LogOf(gamma)}/stamp");
             }
             else
             {
@@ -250,7 +251,31 @@ public sealed class FailedLogTests
         });
     }
 
-    // Nothing tells a voter that its whole directory is an older copy.
+    [Fact]
+    public async Task ARestoredVoterElectsNobodyUntilBothOthersAnswer()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode alpha, TestNode beta, TestNode gamma) = (cluster.Alpha, cluster.Beta, cluster.Gamma);
+            string older = await CommitWithoutBetaAsync(cluster);
+            Directory.Delete($"{gamma.Data}/metadata", recursive: true);
+            Directory.Move(older, $"{gamma.Data}/metadata");
+            await Task.WhenAll(beta.StartAsync(), gamma.StartAsync());
+            await gamma.UntilPrintedAsync("status", "is a copy");
+            Assert.NotEqual(0, (await beta.TypeAsync("token create")).Code);
+
+            await alpha.StartAsync();
+            await TestCluster.UntilAsync(alpha, status => Voting(status) == 3, "all vote again");
+            foreach (TestNode node in cluster.Nodes)
+            {
+                await TestCluster.UntilChangedAsync(node);
+                Assert.True(IsCordoned(await node.StatusAsync()), node.Name);
+            }
+        });
+    }
+
+    // Nothing tells a voter that its whole disk was reverted.
     [Theory]
     [InlineData(0)]
     [InlineData(1)]
@@ -263,6 +288,7 @@ public sealed class FailedLogTests
             string older = await CommitWithoutBetaAsync(cluster);
             Directory.Delete($"{gamma.Data}/metadata", recursive: true);
             Directory.Move(older, $"{gamma.Data}/metadata");
+            File.Delete($"{LogOf(gamma)}/stamp");
             await Task.WhenAll(beta.StartAsync(), gamma.StartAsync());
             await TestCluster.UntilChangedAsync(beta);
             while (TermOf(beta) < TermOf(alpha) + termsAhead)

@@ -179,6 +179,17 @@ public sealed class MistakeTests
     });
 
     [Fact]
+    public Task AnImportedDeviceKeepsItsSectors() => RunAsync(async (alpha, bench) =>
+    {
+        Assert.SkipUnless(Signals.IsRoot, "loop devices need root");
+        await File.WriteAllBytesAsync(bench.PathOf("disk.raw"), Workbench.Disk(8 * Mebibyte));
+        (await bench.ShellAsync(alpha,
+            "loop=$(losetup --find --show --sector-size 4096 disk.raw) || exit; " +
+            "trap 'losetup -d $loop' EXIT; \"$@\" volume create vm --from-image $loop --format raw")).Done();
+        Assert.Equal(4096, (await alpha.VolumeAsync("vm"))!.Value.GetProperty("blockBytes").GetInt32());
+    });
+
+    [Fact]
     public Task ASecondSubvolumeOfOneBtrfsIsRefused() => OnDisksAsync(1, "ext4", async cluster =>
     {
         TestNode alpha = cluster.Alpha;

@@ -66,4 +66,29 @@ holds 3 32
 no_io_errors
 node 3 volume detach tank
 node 3 volume delete tank --yes
+
+say 'a snapshot has the files that were saved before it, and no repository is put on a volume'
+node 1 volume create files --size 32M
+node 1 volume attach files --ublk
+mkfs.ext4 -q "$cluster/1/run/devices/files"
+mkdir "$store/files"
+mount -o commit=600 "$cluster/1/run/devices/files" "$store/files"
+expect_code 2 node 1 backup init "$store/files/backups"
+says 'is on volume files'
+cp /tmp/data "$store/files/report"
+node 2 snapshot create files --name saved
+umount "$store/files"
+node 1 volume create saved --from files@saved
+node 1 volume attach saved --ublk
+mount "$cluster/1/run/devices/saved" "$store/files"
+cmp /tmp/data "$store/files/report"
+umount "$store/files"
+
+say 'a process that cannot see who has a device open does not stop it'
+dev=$(attach "$(new_image local.img 8M)")
+expect_code 6 setpriv --bounding-set -sys_ptrace "$qublk" local detach "$dev"
+says CAP_SYS_PTRACE
+detach "$dev"
+node 1 volume detach files
+node 1 volume detach saved
 cluster_end

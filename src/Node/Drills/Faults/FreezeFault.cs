@@ -1,9 +1,10 @@
+using Ublk.Node.Hosting;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Drills.Faults;
 
 /// <summary>Stops a daemon. Before that, the daemon has set a kernel timer that wakes it.</summary>
-internal sealed class FreezeFault(DaemonProcess daemon) : IFault
+internal sealed class FreezeFault(HostProcess daemon) : IFault
 {
     private long? _usedTicks;
 

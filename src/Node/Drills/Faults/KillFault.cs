@@ -1,9 +1,10 @@
+using Ublk.Node.Hosting;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Drills.Faults;
 
 /// <summary>Kills a daemon, and keeps its successor waiting until the deadline.</summary>
-internal sealed class KillFault(DaemonProcess daemon, string run, long deadlineNs) : IFault
+internal sealed class KillFault(HostProcess daemon, string run, long deadlineNs) : IFault
 {
     private readonly HoldFile _hold = new(run);
 
@@ -17,7 +18,7 @@ internal sealed class KillFault(DaemonProcess daemon, string run, long deadlineN
     }
 
     public async Task<string?> ProveAsync() =>
-        !daemon.Runs() && await DaemonProcess.ListeningAsync(run) is null
+        !daemon.Runs() && await HostProcess.DaemonAtAsync(run) is null
             ? $"process {daemon.Id} is gone, and no daemon listens" : null;
 
     public Task EndAsync()
@@ -27,6 +28,6 @@ internal sealed class KillFault(DaemonProcess daemon, string run, long deadlineN
     }
 
     public async Task<string?> ConfirmEndAsync() =>
-        !_hold.Holds() && await DaemonProcess.ListeningAsync(run) is { } now
+        !_hold.Holds() && await HostProcess.DaemonAtAsync(run) is { } now
             ? $"the daemon listens as process {now.Id}" : null;
 }

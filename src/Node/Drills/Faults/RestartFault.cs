@@ -1,14 +1,15 @@
 using Ublk.Common;
+using Ublk.Node.Hosting;
 
 namespace Ublk.Node.Drills.Faults;
 
 /// <summary>Has systemd restart the unit that runs a daemon.</summary>
-internal sealed class RestartFault(DaemonProcess daemon, string run) : IFault
+internal sealed class RestartFault(HostProcess daemon, string run) : IFault
 {
     public string UndoByHand => "systemctl start qublk";
 
     /// <summary>Why the daemon cannot be restarted; null if it can.</summary>
-    public static async Task<string?> ProblemOfAsync(DaemonProcess daemon) =>
+    public static async Task<string?> ProblemOfAsync(HostProcess daemon) =>
         await UnitOfAsync(daemon) is null
             ? "systemd does not run its daemon; start it as qublk.service" : null;
 
@@ -19,17 +20,17 @@ internal sealed class RestartFault(DaemonProcess daemon, string run) : IFault
     ]);
 
     public async Task<string?> ProveAsync() =>
-        !daemon.Runs() && await DaemonProcess.ListeningAsync(run) is { } next
+        !daemon.Runs() && await HostProcess.DaemonAtAsync(run) is { } next
             ? $"process {next.Id} has replaced process {daemon.Id}, without a reboot" : null;
 
     public Task EndAsync() => Task.CompletedTask;
 
     public async Task<string?> ConfirmEndAsync() =>
-        await DaemonProcess.ListeningAsync(run) is { } now
+        await HostProcess.DaemonAtAsync(run) is { } now
             ? $"the daemon listens as process {now.Id}" : null;
 
     // A daemon that was started by hand may be in some other service's control group.
-    private static async Task<string?> UnitOfAsync(DaemonProcess daemon)
+    private static async Task<string?> UnitOfAsync(HostProcess daemon)
     {
         try
         {

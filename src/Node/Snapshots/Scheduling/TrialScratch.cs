@@ -39,7 +39,8 @@ internal sealed record TrialScratch(string Disk, string Folder, long SpareBytes,
         bool IsBesideReplicas(TrialScratch place) => Array.TrueForAll(
             group, volume => volume.Replicas.Any(replica => replica.IsOn(schedule.Node, place.Disk)));
         TrialScratch[] safe = [.. places.Where(place => place.IsEncrypted || IsBesideReplicas(place))];
-        if (safe is [] && schedule.NamingKeyFile is null)
+        if (safe is [] && schedule.NamingKeyFile is null &&
+            !(Path.IsPathRooted(schedule.Repository) && EncryptedDevice.Holds(schedule.Repository)))
         {
             safe = [.. places];
         }

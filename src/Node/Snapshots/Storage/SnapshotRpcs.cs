@@ -27,6 +27,9 @@ internal static class SnapshotRpcs
 
     public static TimeSpan Lease { get; } = TimeSpan.FromSeconds(30);
 
+    public static Rpc<VolumeName, Nothing> Sync { get; } =
+        new("v1/cuts/sync", s_json.VolumeName, s_json.Nothing) { Limit = FilesystemSync.Limit + s_long };
+
     public static Rpc<PeerFreezeRequest, Nothing> Freeze { get; } =
         new("v1/cuts/freeze", s_json.PeerFreezeRequest, s_json.Nothing) { Limit = s_long };
 

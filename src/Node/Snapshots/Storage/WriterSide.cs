@@ -10,10 +10,20 @@ namespace Ublk.Node.Snapshots.Storage;
 internal static class WriterSide
 {
     public static void Map(
-        RpcRoutes routes, NodeVolumes volumes, VolumeFreezes freezes, IClusterMetadata metadata)
+        RpcRoutes routes, NodeVolumes volumes, VolumeFreezes freezes, VolumeServices host)
     {
         IServedVolume Served(VolumeName volume) => volumes.Required(volume.Name, volume.Id);
-        MapCuts(routes, Served, metadata);
+        MapCuts(routes, Served, host.Metadata);
+        routes.MapOrder(SnapshotRpcs.Sync, async volume =>
+        {
+            if ((await Served(volume).ReportAsync()).Device is { } device &&
+                await FilesystemSync.RunAsync(device, host.Time) is { } problem)
+            {
+                host.Tell(volume.Name, EventKinds.SnapshotUnsynced,
+                    $"a snapshot or backup of volume {volume.Name} may lack the newest files, because its " +
+                    $"filesystem could not be synced: {problem}");
+            }
+        });
         routes.MapOrder(SnapshotRpcs.Freeze, async request =>
         {
             AttachmentReport report = await Served(request.Volume).ReportAsync();

@@ -4,25 +4,25 @@ using Ublk.Common;
 using Ublk.Node.Admin;
 using Ublk.Uring.Native;
 
-namespace Ublk.Node.Drills.Faults;
+namespace Ublk.Node.Hosting;
 
-/// <summary>One run of a node's daemon. Source: proc_pid_stat(5).</summary>
+/// <summary>One run of a program on this host. Source: proc_pid_stat(5).</summary>
 /// <param name="StartTicks">When it started, which tells it from a later process with that ID.</param>
-internal sealed record DaemonProcess(int Id, long StartTicks)
+internal sealed record HostProcess(int Id, long StartTicks)
 {
     // Counted from the state, the first field after the program's name.
     private const int UserTime = 11;
     private const int SystemTime = 12;
     private const int StartTime = 19;
 
-    public static DaemonProcess Current => Of(Environment.ProcessId)!;
+    public static HostProcess Current => Of(Environment.ProcessId)!;
 
     /// <summary>A process; null if there is none with this ID.</summary>
-    public static DaemonProcess? Of(int id) =>
-        StatOf($"/proc/{id}") is { } stat ? new DaemonProcess(id, Number(stat[StartTime])) : null;
+    public static HostProcess? Of(int id) =>
+        StatOf($"/proc/{id}") is { } stat ? new HostProcess(id, Number(stat[StartTime])) : null;
 
     /// <summary>The daemon that listens in a run directory; null if none does.</summary>
-    public static async Task<DaemonProcess?> ListeningAsync(string run)
+    public static async Task<HostProcess?> DaemonAtAsync(string run)
     {
         using var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         try

@@ -1,0 +1,105 @@
+using System.Diagnostics;
+using Ublk.Testing;
+using Ublk.Tests.Cluster.Findings;
+using Ublk.Tests.Cluster.Snapshots;
+using Xunit;
+
+namespace Ublk.Tests.Cluster.Hypervisors;
+
+/// <summary>QEMU's NBD client reconnects by itself, whatever has happened to the volume meanwhile.</summary>
+public sealed class StaleGuestTests
+{
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task QemuOutlivesItsDaemonButNotAnotherWriter(bool isDaemonDead)
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync();
+        await cluster.GuardAsync(async () =>
+        {
+            (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
+            await alpha.ServeAsync("db", "--failover", "manual");
+            using var stale = new Qemu(alpha);
+            Assert.Contains("wrote", await stale.DoAsync("write -f -P 1 0 4k"));
+            await alpha.KillAsync();
+            await alpha.StartAsync();
+            await TestCluster.UntilInSyncAsync(alpha, "db");
+            Assert.Contains("wrote", await stale.DoAsync("write -f -P 2 0 4k"));
+
+            if (isDaemonDead)
+            {
+                await alpha.KillAsync();
+            }
+
+            (await beta.TypeAsync("volume attach db --takeover --yes")).Done();
+            byte[] bytes = await beta.FillAsync("db", 1, seed: 1);
+            await beta.DoAsync("volume", "detach", "db");
+            if (isDaemonDead)
+            {
+                await alpha.StartAsync();
+            }
+
+            await alpha.UntilLoggedAsync("its device here fails every request");
+            await alpha.DoAsync("volume", "attach", "db", "--nbd");
+            Assert.Contains("write failed", await stale.DoAsync("write -f -P 3 0 4k"));
+            await alpha.UntilLoggedAsync("may not reconnect to volume db");
+            (await alpha.TypeAsync("volume share db beta")).Refused(6, "stale caches");
+            AdminRequests.AreSame(bytes, (await alpha.BytesAsync("db"))[..bytes.Length]);
+
+            // A guest that has given its disk back in order may get it again.
+            using var fresh = new Qemu(alpha);
+            Assert.Contains("wrote", await fresh.DoAsync("write -f -P 4 0 4k"));
+            _ = await fresh.DoAsync("close");
+            await Wait.UntilAsync(
+                async () => (await alpha.TypeAsync("volume detach db")).Code == 0, () => "QEMU stays");
+            await alpha.DoAsync("volume", "attach", "db", "--nbd");
+            _ = await fresh.DoAsync($"open -o {Qemu.OptionsFor(alpha)}");
+            Assert.Contains("wrote", await fresh.DoAsync("write -f -P 5 0 4k"));
+        });
+    }
+
+    private sealed class Qemu(TestNode node) : IDisposable
+    {
+        private const string Prompt = "qemu-io> ";
+
+        private readonly Process _process = new TestProcess(
+            "sh", "-c", "exec qemu-io --image-opts \"$0\" 2>&1", OptionsFor(node)).Start();
+
+        private bool _hasPrompted;
+
+        public static string OptionsFor(TestNode node) =>
+            $"driver=nbd,server.type=unix,server.path={node.SocketOf("db")},export=db,reconnect-delay=8";
+
+        public async Task<string> DoAsync(string command)
+        {
+            if (!_hasPrompted)
+            {
+                _ = await UntilPromptAsync();
+                _hasPrompted = true;
+            }
+
+            await _process.StandardInput.WriteLineAsync(command);
+            return await UntilPromptAsync();
+        }
+
+        public void Dispose()
+        {
+            _process.Kill();
+            _process.Dispose();
+        }
+
+        private async Task<string> UntilPromptAsync()
+        {
+            using var limit = new CancellationTokenSource(Wait.Limit);
+            (string text, char[] more) = ("", new char[4096]);
+            while (!text.EndsWith(Prompt, StringComparison.Ordinal))
+            {
+                int count = await _process.StandardOutput.ReadAsync(more, limit.Token);
+                Assert.True(count > 0, $"qemu-io has ended: {text}");
+                text += new string(more, 0, count);
+            }
+
+            return text;
+        }
+    }
+}
