@@ -3,10 +3,10 @@ namespace Ublk.Common;
 /// <summary>The labels that say which claim of Kubernetes a volume or a backup belongs to.</summary>
 internal static class ClaimLabels
 {
-    public const string Namespace = "qublk.csi/namespace", Name = "qublk.csi/claim";
+    public const string Prefix = "qublk.csi/", Namespace = $"{Prefix}namespace", Name = $"{Prefix}claim";
 
     /// <summary>The claim's filesystem, or <see cref="Block"/>.</summary>
-    public const string Content = "qublk.csi/content";
+    public const string Content = $"{Prefix}content";
 
     public const string Block = "block";
 
@@ -16,5 +16,5 @@ internal static class ClaimLabels
             ? $"{space}/{name}"
             : null;
 
-    public static bool IsOfDriver(string key) => key.StartsWith("qublk.csi/", StringComparison.Ordinal);
+    public static bool IsOfDriver(string key) => key.StartsWith(Prefix, StringComparison.Ordinal);
 }

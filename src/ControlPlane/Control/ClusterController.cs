@@ -104,8 +104,14 @@ internal sealed class ClusterController(uint self, ControlOptions options)
     {
         _watch.Pass(moment.NowMs, moment.Voters);
         Links.Pass(moment);
-        Progress.Pass(moment);
-        moment = moment with { Laggards = moment.Laggards ?? Laggards };
+        List<ControlNote> ofProgress = [];
+        if (moment.Laggards is null)
+        {
+            Progress.Pass(moment);
+            moment = moment with { Laggards = Laggards };
+            ofProgress = Progress.TakeNotes(moment);
+        }
+
         for (int i = 0; i < moment.State.Nodes.Count; i++)
         {
             NodeRecord node = moment.State.Nodes[i];
@@ -121,8 +127,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
             _watch.Meet(leader, moment.NowMs);
         }
 
-        List<ControlNote> notes =
-            [.. ReturnsIn(moment), .. Links.TakeNotes(moment), .. Progress.TakeNotes(moment)];
+        List<ControlNote> notes = [.. ReturnsIn(moment), .. Links.TakeNotes(moment), .. ofProgress];
         if (!moment.Leads || !_watch.IsSteady)
         {
             _told.Clear();

@@ -54,7 +54,19 @@ internal sealed record ControlMoment(
     /// <summary>The volumes to decide about, if a forecast needs only some; null for all.</summary>
     public IReadOnlyList<VolumeRecord>? Only { get; init; }
 
-    public Laggard? LagOf(uint node) => Laggards?.FirstOrDefault(one => one.Node == node);
+    // A loop, because a forecast asks about each node for each volume.
+    public Laggard? LagOf(uint node)
+    {
+        for (int at = 0; at < Laggards?.Count; at++)
+        {
+            if (Laggards[at].Node == node)
+            {
+                return Laggards[at];
+            }
+        }
+
+        return null;
+    }
 }
 
 /// <summary>The result of one decision of the controller.</summary>

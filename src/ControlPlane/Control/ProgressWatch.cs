@@ -42,7 +42,7 @@ internal sealed class ProgressWatch(uint self, NodeWatch nodes, LinkWatch links,
         List<ControlNote> notes = [];
         foreach (NodeRecord node in moment.State.Nodes)
         {
-            if (Laggards.FirstOrDefault(one => one.Node == node.Id) is { } laggard)
+            if (moment.LagOf(node.Id) is { } laggard)
             {
                 if (moment.Leads && _told.Add(node.Id))
                 {

@@ -54,9 +54,11 @@ internal sealed class VolumeSituation
             ? NameOf(attachment.Node) : null);
         Phase = PhaseOf();
         bool isSeen = Phase is VolumePhase.Beginning or VolumePhase.Serving;
-        Replicas = [.. ids.Select(id =>
+
+        // LINQ searches an array without allocating, and every cause searches these.
+        Replicas = (ReplicaStanding[])[.. ids.Select(id =>
             new ReplicaStanding(facts, id, groups.Any(group => group.Replicas.Contains(id)), isSeen))];
-        Groups = [.. groups.Select(group => new GroupStanding(group, Replicas))];
+        Groups = (GroupStanding[])[.. groups.Select(group => new GroupStanding(group, Replicas))];
     }
 
     public VolumeFacts Facts { get; }
@@ -77,7 +79,8 @@ internal sealed class VolumeSituation
     public WriterFacts? Writer => Phase is VolumePhase.Beginning or VolumePhase.Serving or VolumePhase.Ended
         ? Facts.Writer : null;
 
-    public IEnumerable<ReplicaStanding> Deciding => Replicas.Where(replica => replica.Decides);
+    public IEnumerable<ReplicaStanding> Deciding =>
+        field ??= (ReplicaStanding[])[.. Replicas.Where(replica => replica.Decides)];
 
     public IEnumerable<ReplicaStanding> Excluded => Replicas.Where(replica => replica.IsExcluded);
 

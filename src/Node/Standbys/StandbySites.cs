@@ -173,7 +173,7 @@ internal sealed class StandbySites(
                 select (one.Node, copy.Id, one.Answer!.IsDiskFull)).ToLookup(copy => copy.IsDiskFull);
             foreach ((NodeRecord node, string id, _) in copies[true])
             {
-                bool mayDelete = standby.Point?.Name != standby.Diverged &&
+                bool mayDelete = !standby.Keeps(standby.Point!.Name) &&
                     copies[false].Count() >= SnapshotCopies.NeededBy(volume, wantedCopies: null);
                 if (!mayDelete)
                 {

@@ -60,15 +60,13 @@ internal static class FilesystemSync
     private static string[] MountsOn(string device)
     {
         HashSet<string> numbers = [.. BlockDevices.Above(device)];
-        return
-        [
-            .. from process in (string[])["/proc/self", "/proc/1"]
-               where Path.Exists($"{process}/mountinfo")
-               from mount in MountInfo.All(process)
-               where numbers.Contains(mount.Type == "btrfs" ? PathStatus.BlockDeviceAt(mount.Source) ?? ""
-                   : mount.Device)
-               group $"{process}/root{mount.Target}" by mount.Device into paths
-               select paths.First(),
-        ];
+        var mounts =
+            from process in (string[])["/proc/self", "/proc/1"]
+            where Path.Exists($"{process}/mountinfo")
+            from mount in MountInfo.All(process)
+            let number = mount.Type == "btrfs" ? PathStatus.BlockDeviceAt(mount.Source) : mount.Device
+            where number is not null && numbers.Contains(number)
+            select (mount.Device, Path: $"{process}/root{mount.Target}");
+        return [.. mounts.DistinctBy(one => one.Device, StringComparer.Ordinal).Select(one => one.Path)];
     }
 }
