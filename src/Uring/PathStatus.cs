@@ -19,6 +19,10 @@ public static class PathStatus
     public static string? DeviceOf(string path) =>
         Read(path, out FileStatus status) >= 0 ? $"{status.DeviceMajor}:{status.DeviceMinor}" : null;
 
+    /// <summary>When a file or its attributes last changed, in Unix nanoseconds; null if unknown.</summary>
+    public static long? ChangeTimeOf(string path) => Read(path, out FileStatus status) >= 0
+        ? (status.Change.Seconds * 1_000_000_000) + status.Change.Nanoseconds : null;
+
     /// <summary>The number of the mount that a path lies on, as in mountinfo; null if unknown.</summary>
     public static ulong? MountOf(string path) =>
         Read(path, FileFacts.DoNotSync, FileStatus.MaskMount, out FileStatus status) >= 0 &&

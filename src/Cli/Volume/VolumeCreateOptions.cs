@@ -35,8 +35,8 @@ internal sealed class VolumeCreateOptions(CompletionNames names)
 
     private readonly Option<int> _blockSize = new("--block-size")
     {
-        Description = "Logical block size in bytes; a volume from a snapshot or backup keeps its block " +
-            "size, and one from an image gets 512",
+        Description = "Logical block size in bytes; a volume from a snapshot, backup or device keeps its " +
+            "block size, and one from a file gets 512",
         HelpName = "512|4096",
         DefaultValueFactory = _ => new VolumeRequest { Name = "", SizeBytes = 0 }.BlockBytes,
     };

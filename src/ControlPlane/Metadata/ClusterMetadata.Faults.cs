@@ -152,7 +152,7 @@ internal sealed partial class ClusterMetadata
             else if (_files.HasRoom(RoomBytes))
             {
                 await InTurnAsync(TryLogAsync, _ending.Token);
-                attempts++;
+                attempts = _fault is { IsCopy: true } ? 0 : attempts + 1;
             }
         }
     }

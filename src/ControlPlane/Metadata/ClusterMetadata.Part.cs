@@ -21,6 +21,7 @@ internal sealed partial class ClusterMetadata
     private readonly SemaphoreSlim _turn = new(1, 1);
     private volatile Part? _part;
     private long? _othersAnswerSince;
+    private ulong? _copiedRevision;
 
     /// <summary>Prepares this node to become a voter; does nothing if it is prepared or is one.</summary>
     /// <param name="voters">Addresses of the voters.</param>
@@ -121,14 +122,17 @@ internal sealed partial class ClusterMetadata
     }
 
     // An old copy and a voter that was away are a majority that may have forgotten an exclusion. So the other
-    // voters get time to elect a leader first. They cannot if they are copies too.
+    // voters get time to elect a leader first. If they are copies too, the newest begins first.
     private async Task RequireOtherVotersAsync(IReadOnlyList<EndPoint> voters, CancellationToken ended)
     {
+        _copiedRevision ??= State.Revision;
         string[] others = [.. voters.Select(NodePorts.OfLog).Where(address => address != Address)];
         MetadataView?[] views = await Task.WhenAll(others.Select(address => LookAsync(address, ended)));
         _othersAnswerSince = views.Contains(null) ? null : _othersAnswerSince ?? _time.GetTimestamp();
         bool haveLeader = Array.TrueForAll(views, view => view?.Leader is { } leader && leader != Address);
-        bool hadTime = _othersAnswerSince is { } since && _time.GetElapsedTime(since) >= s_electionTime;
+        TimeSpan wait = views.Any(view => view?.State.Revision > _copiedRevision) ? 4 * s_electionTime
+            : s_electionTime;
+        bool hadTime = _othersAnswerSince is { } since && _time.GetElapsedTime(since) >= wait;
         if (!haveLeader && !hadTime)
         {
             throw new RaftException(RaftError.Copied,

@@ -41,17 +41,22 @@ internal sealed class DiskChoice(
     public static bool IsEncryptionUsual(
         ClusterState state, IReadOnlyList<NodeCapacity> rooms, string? diskClass, IReadOnlyList<string> named)
     {
-        bool[] nodes =
-        [
-            .. from room in rooms
-               let node = state.Node(room.Node)
-               where node is { IsWitness: false } && node.Disk(room.Disk) is { IsDraining: false } &&
-                   DiskRecord.Suits(room.Class, diskClass) &&
-                   (named.Count == 0 || named.Contains(node.Name, StringComparer.Ordinal))
-               group room by room.Node into disks
-               select disks.Any(disk => disk.IsEncrypted == true),
-        ];
-        return 2 * nodes.Count(hasEncrypted => hasEncrypted) > nodes.Length;
+        (int encrypted, int plain, int silent) = (0, 0, 0);
+        foreach (NodeRecord node in state.Nodes.Where(one =>
+            one is { IsWitness: false, Standing: not NodeStanding.Removed } &&
+            (named.Count == 0 || named.Contains(one.Name, StringComparer.Ordinal))))
+        {
+            NodeCapacity[] own = [.. rooms.Where(room => room.Node == node.Id)];
+            NodeCapacity[] suitable = Array.FindAll(own, room =>
+                node.Disk(room.Disk) is { IsDraining: false } && DiskRecord.Suits(room.Class, diskClass));
+            bool hasEncrypted = suitable.Any(room => room.IsEncrypted == true);
+            encrypted += hasEncrypted ? 1 : 0;
+            plain += suitable.Length > 0 && !hasEncrypted ? 1 : 0;
+            silent += own is [] ? 1 : 0;
+        }
+
+        // The nodes that do not answer may be the encrypted ones.
+        return encrypted > 0 && encrypted + silent > plain;
     }
 
     /// <summary>Whether new replicas of a volume need encrypted disks.</summary>
@@ -128,7 +133,10 @@ internal sealed class DiskChoice(
         ofClass = Array.FindAll(ofClass, disk => !NeedsEncryption || disk.IsEncrypted == true);
         if (ofClass.Length == 0)
         {
-            return disks[0] with { Refusal = "has no encrypted disk, and no class admits a plain one" };
+            return disks[0] with
+            {
+                Refusal = "has no encrypted disk, which the volume needs unless its class is plain",
+            };
         }
 
         NodeCapacity[] fit = Array.FindAll(

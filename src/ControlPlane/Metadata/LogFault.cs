@@ -9,7 +9,8 @@ namespace Ublk.ControlPlane.Metadata;
 /// </param>
 internal sealed record LogFault(string Problem, bool IsLost)
 {
-    private bool IsCopy { get; init; }
+    /// <summary>Whether it only waits for the other voters. Known only on its own node.</summary>
+    internal bool IsCopy { get; private init; }
 
     public static LogFault Of(Exception failure) =>
         new(failure.Message, failure is RaftException { Error: RaftError.Directory or RaftError.Diverged })
@@ -29,7 +30,7 @@ internal sealed record LogFault(string Problem, bool IsLost)
     public string Describe(int voters, bool hasLeader, string data) => $"{Problem.TrimEnd('.')}. " +
         (IsLost, hasLeader, voters) switch
         {
-            _ when IsCopy => "Start the other voters. If one is lost, see 'qublk metadata recover --help'",
+            _ when IsCopy => "They must all run. If one is lost, see 'qublk metadata recover --help'",
             (false, _, _) => $"The daemon keeps trying; check that {data} can be written and has space",
             (true, true, _) => "The leader gives it a new log; keep its files",
             (true, false, 1) =>

@@ -1,11 +1,12 @@
 using Ublk.Common;
+using Ublk.Uring;
 using Ublk.Uring.Native;
 
 namespace Ublk.ControlPlane.Raft;
 
 /// <summary>
-/// Tells a copy of a log's files from the original: the file "stamp" has the inode and birth time of the file
-/// "voter". A copy of the disk's blocks keeps both.
+/// Tells a copy of a log's files from the original, but not a copy of the disk's blocks. The file "stamp" has
+/// what a restore changes: cp rewrites the file "voter", and rsync makes a new checkpoint.
 /// </summary>
 internal static class RaftStamp
 {
@@ -25,7 +26,10 @@ internal static class RaftStamp
 
     private static string PathIn(string log) => Path.Combine(log, "stamp");
 
-    private static string IdentityOf(string log) =>
-        FileFacts.At(Path.Combine(log, RaftDirectory.IdentityName)) is { Identity: var file }
-            ? $"{file.Inode} {file.BirthNs}" : "";
+    private static string IdentityOf(string log)
+    {
+        FileIdentity? checkpoint = FileFacts.At(Path.Combine(log, "log", "checkpoint"))?.Identity;
+        long? changedNs = PathStatus.ChangeTimeOf(Path.Combine(log, RaftDirectory.IdentityName));
+        return $"{checkpoint?.Inode} {checkpoint?.BirthNs} {changedNs}";
+    }
 }

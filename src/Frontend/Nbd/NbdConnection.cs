@@ -44,6 +44,9 @@ internal sealed class NbdConnection
     /// <summary>Why the client was disconnected; null after a normal close.</summary>
     public string? Complaint { get; private set; }
 
+    /// <summary>Whether nothing has given the client a reason to connect again.</summary>
+    public bool WasSound => Complaint is null && _transmission?.HasTargetFailed != true;
+
     /// <summary>Starts the negotiation.</summary>
     public void Start() => Ended = RunAsync();
 

@@ -154,7 +154,7 @@ public sealed class NbdServer
             Options.OnFault?.Invoke(complaint);
         }
 
-        Options.Gate?.OnEnded(connection.Accepted, hasHungUp: connection.Complaint is null && !_isStopping);
+        Options.Gate?.OnEnded(connection.Accepted, hasHungUp: connection.WasSound && !_isStopping);
         _isReserved = false;
         return _connections.Remove(connection);
     });

@@ -9,6 +9,9 @@ internal sealed partial class NbdTransmission
 {
     private int _unsentPayloads;
 
+    /// <summary>Whether a request has failed that was valid.</summary>
+    public bool HasTargetFailed { get; private set; }
+
     void IPayloadOwner.OnPayloadSent(in IoBuffer payload)
     {
         _unsentPayloads--;
@@ -54,6 +57,7 @@ internal sealed partial class NbdTransmission
     private void AnswerOrLeave(in NbdRequest request, NbdOutcome outcome)
     {
         _isStopping |= outcome == NbdOutcome.TargetGone;
+        HasTargetFailed |= outcome is NbdOutcome.TargetGone or NbdOutcome.IoError;
         if (outcome == NbdOutcome.Done || !_isStopping)
         {
             Answer(request, outcome);

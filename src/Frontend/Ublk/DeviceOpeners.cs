@@ -9,8 +9,13 @@ namespace Ublk.Frontend.Ublk;
 /// </summary>
 public static class DeviceOpeners
 {
-    /// <summary>Whether this process may look at the open files of others.</summary>
-    public static bool CanLook => UnlessGone(() => new FileInfo("/proc/1/root").LinkTarget) is not null;
+    /// <summary>Like <see cref="Exist"/>, for a caller that would take the disk from its users.</summary>
+    /// <exception cref="UblkException">This process may not look at the open files of others.</exception>
+    public static bool ExistForSure(string disk) =>
+        UnlessGone(() => new FileInfo("/proc/1/root").LinkTarget) is not null ? Exist(disk)
+            : throw new UblkException(UblkError.Busy,
+                $"a guest may have {disk} open; before Linux 7.0, this process needs CAP_SYS_PTRACE to " +
+                "find that out. Give it that capability, or use --force");
 
     /// <summary>Whether the disk or a partition is mounted, open in a process, or under a loop.</summary>
     /// <param name="disk">Its path, such as /dev/ublkb0.</param>

@@ -146,10 +146,7 @@ public sealed class KernelUblkDriver : IUblkDriver
     }
 
     /// <inheritdoc/>
-    public bool IsInUse(int deviceId) => DeviceOpeners.CanLook ? DeviceOpeners.Exist(BlockPath(deviceId))
-        : throw new UblkException(UblkError.Busy,
-            $"a guest may have {BlockPath(deviceId)} open; before Linux 7.0, this process needs " +
-            "CAP_SYS_PTRACE to find that out. Give it that capability, or use --force");
+    public bool IsInUse(int deviceId) => DeviceOpeners.ExistForSure(BlockPath(deviceId));
 
     /// <inheritdoc/>
     public void Dispose()

@@ -46,6 +46,20 @@ internal sealed record HostProcess(int Id, long StartTicks)
     public long? UsedTicks() =>
         OwnStat() is { } stat ? Number(stat[UserTime]) + Number(stat[SystemTime]) : null;
 
+    /// <summary>The name that it has given itself, and that of its program's file.</summary>
+    public IEnumerable<string> Names()
+    {
+        string name = WholeFile.Read($"/proc/{Id}/comm") ?? "";
+        try
+        {
+            return [name, Path.GetFileName(new FileInfo($"/proc/{Id}/exe").LinkTarget) ?? ""];
+        }
+        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+        {
+            return [name];
+        }
+    }
+
     /// <summary>Sends it a signal; false if it has ended.</summary>
     public bool Signal(ProcessSignal signal) => ProcessSignals.Send(Id, signal, Runs);
 

@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 using Ublk.Common;
@@ -8,42 +10,47 @@ namespace Ublk.Node.Volumes;
 
 /// <summary>
 /// The programs on a volume's NBD socket that reconnect without telling their guest. NBD cannot say that the
-/// guest's caches are stale, so a program that has lost the volume is refused for as long as it runs.
+/// guest's caches are stale, so a program that has lost the volume is refused for as long as it runs. Each
+/// has a file, which outlives the daemon, and is in memory so that the loop may write it.
 /// </summary>
-/// <param name="folder">Has a file for each that has not hung up. It outlives the daemon.</param>
+/// <param name="waiting">The folder of those that have not hung up on this volume.</param>
+/// <param name="stale">The folder of the refused ones, for all volumes: a socket may pass to another.</param>
+/// <param name="socket">Its path; null if the volume has none.</param>
 /// <param name="onRefused">Is told of each refused process once.</param>
-internal sealed class NbdGuests(string folder, Action<int> onRefused) : INbdGate
+internal sealed class NbdGuests(string waiting, string stale, string? socket, Action<int> onRefused)
+    : INbdGate
 {
-    private const string Stale = ".stale";
-
     // The beginnings of their names. The users of a library reconnect by themselves, and so know of it.
     private static readonly string[] s_programs = ["qemu", "kvm", "nbdkit", "nbd-client"];
+
+    private readonly string _socketHash =
+        Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(socket ?? "")), 0, 8);
 
     private readonly Lock _lock = new();
     private readonly Dictionary<ConnectionContext, string> _connected = [];
     private readonly HashSet<HostProcess> _refused = [];
 
-    /// <summary>Whether one is connected, or waits to reconnect.</summary>
-    public bool AreWaiting => Files().Any(file => !IsStale(file) && Runs(file));
+    /// <summary>The ID of a process that is connected or may reconnect; null for none.</summary>
+    public int? Waiting => FilesIn(waiting).Select(RunningOf).Min();
 
-    /// <summary>Whether one that is refused still runs.</summary>
-    public bool HaveStaleCaches => Files().Any(file => IsStale(file) && Runs(file));
+    /// <summary>The ID of a process that is refused; null for none.</summary>
+    public int? Stale => FilesIn(stale)
+        .Where(file => file.EndsWith(_socketHash, StringComparison.Ordinal)).Select(RunningOf).Min();
 
     public bool Admits(ConnectionContext connection)
     {
         int id = PeerCredentials.Of(connection.Features.Get<IConnectionSocketFeature>()!.Socket).Process;
-        string name = WholeFile.Read($"/proc/{id}/comm") ?? "";
-        if (!s_programs.Any(one => name.StartsWith(one, StringComparison.Ordinal)) ||
-            HostProcess.Of(id) is not { } process)
+        if (HostProcess.Of(id) is not { } process || !process.Names().Any(Reconnects))
         {
             return true;
         }
 
+        string name = PrefixOf(process) + _socketHash;
         lock (_lock)
         {
-            if (!File.Exists(PathOf(process) + Stale))
+            if (!File.Exists(Path.Combine(stale, name)))
             {
-                return TryKeep(connection, PathOf(process));
+                return TryKeep(connection, Path.Combine(waiting, name));
             }
 
             if (_refused.Add(process))
@@ -72,27 +79,44 @@ internal sealed class NbdGuests(string folder, Action<int> onRefused) : INbdGate
     {
         lock (_lock)
         {
-            foreach (string file in Files())
+            if (!Directory.Exists(waiting))
             {
-                if (!Runs(file))
-                {
-                    File.Delete(file);
-                }
-                else if (!IsStale(file))
-                {
-                    File.Move(file, file + Stale, overwrite: true);
-                }
+                return;
             }
+
+            _ = Directory.CreateDirectory(stale);
+            foreach (string file in FilesIn(waiting))
+            {
+                File.Move(file, Path.Combine(stale, Path.GetFileName(file)), overwrite: true);
+            }
+
+            Directory.Delete(waiting);
+            Array.ForEach(Array.FindAll(FilesIn(stale), file => RunningOf(file) is null), File.Delete);
         }
     }
 
-    private static bool IsStale(string file) => Path.GetExtension(file) == Stale;
+    private static bool Reconnects(string program) =>
+        s_programs.Any(one => program.StartsWith(one, StringComparison.Ordinal));
+
+    private static string PrefixOf(HostProcess process) => $"{process.Id}-{process.StartTicks}-";
+
+    private static string[] FilesIn(string folder) =>
+        Directory.Exists(folder) ? Directory.GetFiles(folder) : [];
+
+    private static int? RunningOf(string file)
+    {
+        string name = Path.GetFileName(file);
+        HostProcess? process =
+            int.TryParse(name.Split('-')[0], provider: null, out int id) ? HostProcess.Of(id) : null;
+        return process?.Runs() == true && name.StartsWith(PrefixOf(process), StringComparison.Ordinal)
+            ? id : null;
+    }
 
     private bool TryKeep(ConnectionContext connection, string path)
     {
         try
         {
-            _ = Directory.CreateDirectory(folder);
+            _ = Directory.CreateDirectory(waiting);
             File.WriteAllBytes(path, []);
             _connected[connection] = path;
             return true;
@@ -103,13 +127,4 @@ internal sealed class NbdGuests(string folder, Action<int> onRefused) : INbdGate
             return false;
         }
     }
-
-    private string PathOf(HostProcess process) => Path.Combine(folder, $"{process.Id}-{process.StartTicks}");
-
-    private string[] Files() => Directory.Exists(folder) ? Directory.GetFiles(folder) : [];
-
-    private bool Runs(string file) =>
-        int.TryParse(Path.GetFileName(file).Split('-')[0], provider: null, out int id) &&
-        HostProcess.Of(id) is { } process && PathOf(process) == Path.ChangeExtension(file, null) &&
-        process.Runs();
 }

@@ -58,12 +58,11 @@ internal sealed class VolumeFrontends(
 
     /// <summary>Whether an earlier daemon has left a device or a guest.</summary>
     public bool HasLeftUsers => host.Run.DeviceOf(request.Volume) is not null ||
-        File.Exists(host.Run.GuestOf(request.Volume)) || NbdGuests.AreWaiting;
+        File.Exists(host.Run.GuestOf(request.Volume)) || NbdGuests.Waiting is not null;
 
-    private NbdGuests NbdGuests => field ??= new(host.Run.NbdGuestsOf(request.Volume), process => host.Tell(
-        request.Volume, EventKinds.Outdated,
-        $"process {process} may not reconnect to volume {request.Volume}, because its guest has stale " +
-        "caches; restart it"));
+    private NbdGuests NbdGuests => field ??= new(
+        host.Run.NbdGuestsOf(request.Volume), host.Run.StaleGuests, NbdTextOf(request),
+        process => host.Tell(request.Volume, EventKinds.Outdated, RefusalOf(process)));
 
     /// <summary>Whether another order asks for the same frontends.</summary>
     public bool AreAs(PeerAttachRequest other) => other.IsDevice == request.IsDevice &&
@@ -181,10 +180,15 @@ internal sealed class VolumeFrontends(
     /// <summary>Why a second node would corrupt what is used here; null if nothing is known.</summary>
     public string? DangerOfSharing()
     {
-        if (_guest is { Server.HasOutdatedGuest: true } || NbdGuests.HaveStaleCaches)
+        if (_guest is { Server.HasOutdatedGuest: true })
         {
             return $"the guest of volume {request.Volume} has stale caches, because the volume was " +
                 "detached or written elsewhere; restart the guest before you migrate it";
+        }
+
+        if (NbdGuests.Stale is { } process)
+        {
+            return RefusalOf(process);
         }
 
         bool IsOnDevice(MountInfo mount) =>
@@ -218,6 +222,14 @@ internal sealed class VolumeFrontends(
         {
             throw new CommandException(ExitCode.Busy,
                 $"{count} NBD clients use volume {request.Volume}", "disconnect them first, or use --force");
+        }
+
+        // After a restart of the daemon, an idle QEMU has not reconnected yet.
+        if (!isForced && NbdGuests.Waiting is { } process)
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"process {process} uses volume {request.Volume}, and has yet to reconnect",
+                "stop it first, or use --force");
         }
 
         if (!isForced && _guest is { Server.IsConnected: true })
@@ -328,6 +340,10 @@ internal sealed class VolumeFrontends(
 
     private static ExportTlsFiles? TlsOf(PeerAttachRequest wanted) =>
         wanted.SecureNbd is { } tls ? new ExportTlsFiles(tls.Certificate, tls.Key, tls.Authority) : null;
+
+    private string RefusalOf(int process) =>
+        $"process {process} may not reconnect to volume {request.Volume}, because its guest has stale " +
+        "caches; stop that process, and start it again";
 
     private bool IsNvmeAs(PeerAttachRequest other) => nvme is null ? other.Nvme is null
         : host.Metadata.State.Volume(request.Volume) is { } volume &&

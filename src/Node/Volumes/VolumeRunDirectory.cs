@@ -39,7 +39,10 @@ internal sealed class VolumeRunDirectory(string root)
     /// <summary>The record of a volume's <see cref="GuestSocket"/>.</summary>
     public string GuestOf(string volume) => Path.Combine(_path, $"{volume}.guest");
 
-    /// <summary>The folder of a volume's <see cref="NbdGuests"/>.</summary>
+    /// <summary>The folder of the <see cref="NbdGuests"/> that are refused.</summary>
+    public string StaleGuests => Path.Combine(_path, "stale-guests");
+
+    /// <summary>The folder of a volume's other <see cref="NbdGuests"/>.</summary>
     public string NbdGuestsOf(string volume) => Path.Combine(_path, $"{volume}.nbd-guests");
 
     /// <summary>The NBD socket of a volume that is attached only for a benchmark.</summary>

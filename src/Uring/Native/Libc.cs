@@ -293,6 +293,7 @@ internal struct FileStatus
     [FieldOffset(40)] public ulong Size;
     [FieldOffset(48)] public ulong Blocks;
     [FieldOffset(80)] public FileTime Birth;
+    [FieldOffset(96)] public FileTime Change;
     [FieldOffset(128)] public uint DeviceMajorOfNode;
     [FieldOffset(132)] public uint DeviceMinorOfNode;
     [FieldOffset(136)] public uint DeviceMajor;

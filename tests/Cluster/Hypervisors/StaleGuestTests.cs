@@ -24,11 +24,19 @@ public sealed class StaleGuestTests
             await alpha.KillAsync();
             await alpha.StartAsync();
             await TestCluster.UntilInSyncAsync(alpha, "db");
+            (await alpha.TypeAsync("volume detach db")).Refused(6, "--force");
             Assert.Contains("wrote", await stale.DoAsync("write -f -P 2 0 4k"));
 
+            Task<string>? late = null;
             if (isDaemonDead)
             {
                 await alpha.KillAsync();
+            }
+            else
+            {
+                // The write fails when its daemon finds that it has lost the volume.
+                alpha.Freeze();
+                late = stale.DoAsync("write -f -P 7 0 4k");
             }
 
             (await beta.TypeAsync("volume attach db --takeover --yes")).Done();
@@ -38,9 +46,14 @@ public sealed class StaleGuestTests
             {
                 await alpha.StartAsync();
             }
+            else
+            {
+                alpha.Thaw();
+            }
 
             await alpha.UntilLoggedAsync("its device here fails every request");
             await alpha.DoAsync("volume", "attach", "db", "--nbd");
+            Assert.DoesNotContain("wrote", await (late ?? Task.FromResult("")));
             Assert.Contains("write failed", await stale.DoAsync("write -f -P 3 0 4k"));
             await alpha.UntilLoggedAsync("may not reconnect to volume db");
             (await alpha.TypeAsync("volume share db beta")).Refused(6, "stale caches");
@@ -53,7 +66,7 @@ public sealed class StaleGuestTests
             await Wait.UntilAsync(
                 async () => (await alpha.TypeAsync("volume detach db")).Code == 0, () => "QEMU stays");
             await alpha.DoAsync("volume", "attach", "db", "--nbd");
-            _ = await fresh.DoAsync($"open -o {Qemu.OptionsFor(alpha)}");
+            _ = await fresh.DoAsync($"open {Qemu.OptionsFor(alpha)}");
             Assert.Contains("wrote", await fresh.DoAsync("write -f -P 5 0 4k"));
         });
     }

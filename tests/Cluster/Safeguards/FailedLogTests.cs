@@ -251,16 +251,17 @@ public sealed class FailedLogTests
         });
     }
 
-    [Fact]
-    public async Task ARestoredVoterElectsNobodyUntilBothOthersAnswer()
+    [Theory]
+    [InlineData("--remove-destination")]
+    [InlineData("--force")]
+    public async Task ARestoredVoterElectsNobodyUntilBothOthersAnswer(string way)
     {
         await using TestCluster cluster = await TestCluster.StartAsync();
         await cluster.GuardAsync(async () =>
         {
             (TestNode alpha, TestNode beta, TestNode gamma) = (cluster.Alpha, cluster.Beta, cluster.Gamma);
             string older = await CommitWithoutBetaAsync(cluster);
-            Directory.Delete($"{gamma.Data}/metadata", recursive: true);
-            Directory.Move(older, $"{gamma.Data}/metadata");
+            await Qublk.ToolAsync("cp", "--archive", way, $"{older}/.", $"{gamma.Data}/metadata");
             await Task.WhenAll(beta.StartAsync(), gamma.StartAsync());
             await gamma.UntilPrintedAsync("status", "is a copy");
             Assert.NotEqual(0, (await beta.TypeAsync("token create")).Code);

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Ublk.Common;
 using Ublk.Node.Disks;
 using Ublk.Uring;
@@ -20,19 +21,19 @@ internal static class FilesystemSync
     /// <returns>What went wrong; null for nothing.</returns>
     public static async Task<string?> RunAsync(string device, TimeProvider time)
     {
-        if (MountsOn(device) is not [_, ..] mounts)
+        List<string> paths = [];
+        string? problem = null;
+        foreach (IGrouping<string, (string Path, MountInfo Mount)> filesystem in MountsOn(device))
         {
-            return null;
+            // The child reports a path that may not be looked at.
+            string[] visible = [.. from one in filesystem
+                where PathStatus.MountOf(one.Path) is not { } id || $"{id}" == one.Mount.Id
+                select one.Path];
+            paths.AddRange(visible.Take(1));
+            problem = visible is [] ? $"another mount hides {filesystem.First().Mount.Target}" : problem;
         }
 
-        ChildResult result = await OwnProgram.StartOf([Verb, .. mounts]).WithEnvironment()
-            .RunAsync(default, keep: 400, Limit, time, CancellationToken.None);
-        return result.ExitCode switch
-        {
-            0 => null,
-            null => $"that takes more than {Limit.TotalSeconds} s",
-            _ => Phrase.OneLine(result.Output),
-        };
+        return paths is [] ? problem : await AskChildAsync(paths, time) ?? problem;
     }
 
     public static int RunInChild(string[] mounts)
@@ -56,8 +57,27 @@ internal static class FilesystemSync
         return (int)code;
     }
 
+    private static async Task<string?> AskChildAsync(List<string> paths, TimeProvider time)
+    {
+        try
+        {
+            ChildResult result = await OwnProgram.StartOf([Verb, .. paths]).WithEnvironment()
+                .RunAsync(default, keep: 400, Limit, time, CancellationToken.None);
+            return result.ExitCode switch
+            {
+                0 => null,
+                null => $"that takes more than {Limit.TotalSeconds} s",
+                _ => Phrase.OneLine(result.Output),
+            };
+        }
+        catch (Win32Exception failure)
+        {
+            return ChildProcess.ReasonOf(failure);
+        }
+    }
+
     // In a container, the host's mounts are those of its first process.
-    private static string[] MountsOn(string device)
+    private static ILookup<string, (string Path, MountInfo Mount)> MountsOn(string device)
     {
         HashSet<string> numbers = [.. BlockDevices.Above(device)];
         var mounts =
@@ -66,7 +86,7 @@ internal static class FilesystemSync
             from mount in MountInfo.All(process)
             let number = mount.Type == "btrfs" ? PathStatus.BlockDeviceAt(mount.Source) : mount.Device
             where number is not null && numbers.Contains(number)
-            select (mount.Device, Path: $"{process}/root{mount.Target}");
-        return [.. mounts.DistinctBy(one => one.Device, StringComparer.Ordinal).Select(one => one.Path)];
+            select (Path: $"{process}/root{mount.Target}", Mount: mount);
+        return mounts.ToLookup(one => one.Mount.Device, StringComparer.Ordinal);
     }
 }

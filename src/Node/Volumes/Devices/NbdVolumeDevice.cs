@@ -64,7 +64,7 @@ internal sealed class NbdVolumeDevice(NbdDriver driver, VolumeServices host, str
 
     public async Task StopAsync(bool isForced)
     {
-        if (!isForced && End is null && await Task.Run(() => DeviceOpeners.Exist(_device.Path)))
+        if (!isForced && End is null && await Task.Run(() => DeviceOpeners.ExistForSure(_device.Path)))
         {
             throw new CommandException(ExitCode.Busy,
                 $"{_device.Path} is in use", "unmount it or close its users first, or use --force");
