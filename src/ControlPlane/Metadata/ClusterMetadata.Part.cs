@@ -170,6 +170,11 @@ internal sealed partial class ClusterMetadata
                 Time = _time,
             },
             machine, cancellationToken);
+        if (log.Voters.Count == 1 && IsAmong(log.Voters) && RaftStamp.IsCopy(_files.LogPath))
+        {
+            await StopOldWorkAsync(log, machine, cancellationToken);
+        }
+
         machine.Publish();
         _part = new Part(log, machine);
         _fault = _invitationFault = null;
@@ -182,6 +187,20 @@ internal sealed partial class ClusterMetadata
         RaftStamp.Renew(_files.LogPath);
 
         _logger.PartBegun();
+    }
+
+    // No other voter could tell that the copy is old.
+    private async Task StopOldWorkAsync(RaftLog log, ClusterLog machine, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await ClusterRecovery.StopWorkAsync(log, machine, _time, cancellationToken);
+        }
+        catch
+        {
+            await log.DisposeAsync();
+            throw;
+        }
     }
 
     private async Task LeaveAsync()

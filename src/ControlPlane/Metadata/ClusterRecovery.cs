@@ -100,13 +100,10 @@ internal static class ClusterRecovery
         await using (log)
         {
             await SkipAsync(log, machine, time, cancellationToken);
-            foreach (ClusterCommand stop in StopsOf(machine.State))
-            {
-                _ = await log.ProposeAsync(
-                    CommandLevels.At(machine.State.Level, stop).Encode(), cancellationToken);
-            }
+            await StopWorkAsync(log, machine, time, cancellationToken);
         }
 
+        RaftStamp.Renew(files.LogPath);
         files.WriteView(new MetadataView(machine.State, [address], null));
         files.EndRecovery();
         return machine.State;
@@ -144,14 +141,26 @@ internal static class ClusterRecovery
         files.AdoptNewLog();
     }
 
+    /// <summary>Commits <see cref="StopsOf"/> in the log of an only voter that has just started.</summary>
+    public static async Task StopWorkAsync(
+        RaftLog log, ClusterLog machine, TimeProvider time, CancellationToken cancellationToken)
+    {
+        await AwaitLeadAsync(log, time, cancellationToken);
+        foreach (ClusterCommand stop in StopsOf(machine.State))
+        {
+            _ = await log.ProposeAsync(
+                CommandLevels.At(machine.State.Level, stop).Encode(), cancellationToken);
+        }
+    }
+
     // It listens on loopback, because other nodes must not connect yet.
     private static RaftLogOptions Alone(string path, EndPoint self, TimeProvider time) => new()
     {
         Directory = path, Self = self, Listen = new IPEndPoint(IPAddress.Loopback, 0), Time = time,
     };
 
-    private static async Task SkipAsync(
-        RaftLog log, ClusterLog machine, TimeProvider time, CancellationToken cancellationToken)
+    private static async Task AwaitLeadAsync(
+        RaftLog log, TimeProvider time, CancellationToken cancellationToken)
     {
         bool hasEnded = await Polling.UntilAsync(
             () => log.IsLeader || log.Faulted.IsCompleted, s_leaderPause, s_leaderLimit, time,
@@ -165,6 +174,12 @@ internal static class ClusterRecovery
 
         // Once this node leads, the whole log gets applied.
         await log.BarrierAsync(cancellationToken);
+    }
+
+    private static async Task SkipAsync(
+        RaftLog log, ClusterLog machine, TimeProvider time, CancellationToken cancellationToken)
+    {
+        await AwaitLeadAsync(log, time, cancellationToken);
         ulong above = machine.State.Revision + SkipRevisions.Farthest;
         byte[] skip = CommandLevels.At(machine.State.Level, new SkipRevisions(above)).Encode();
         _ = await log.ProposeAsync(skip, cancellationToken);

@@ -18,7 +18,7 @@ internal static class BackingFile
     {
         try
         {
-            if (LoopUnder($"/sys/dev/block/{PathStatus.DeviceOf(directory)}") is not { } loop)
+            if (LoopDevice.Under(directory) is not { } loop)
             {
                 return null;
             }
@@ -40,16 +40,5 @@ internal static class BackingFile
             // The device is going away, which the disk's own check reports.
             return null;
         }
-    }
-
-    // An encrypted disk has a mapping between its filesystem and the loop device.
-    private static string? LoopUnder(string device)
-    {
-        if (Directory.Exists($"{device}/loop"))
-        {
-            return device;
-        }
-
-        return BlockDevices.PartsOf(device) is [var below] ? LoopUnder(below) : null;
     }
 }

@@ -1,9 +1,9 @@
 using System.Text.Json.Serialization;
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Drills.Faults;
 using Ublk.Node.Drills.History;
-using Ublk.Node.Hosting;
 
 namespace Ublk.Node.Drills;
 

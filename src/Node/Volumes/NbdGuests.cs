@@ -4,7 +4,6 @@ using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 using Ublk.Common;
 using Ublk.Frontend.Nbd;
-using Ublk.Node.Hosting;
 
 namespace Ublk.Node.Volumes;
 
@@ -30,6 +29,9 @@ internal sealed class NbdGuests(string waiting, string stale, string? socket, Ac
     private readonly Dictionary<ConnectionContext, string> _connected = [];
     private readonly HashSet<HostProcess> _refused = [];
 
+    /// <summary>Stands for all processes outside the daemon's PID namespace, and never ends.</summary>
+    public static HostProcess Unseen { get; } = new(0, 0);
+
     /// <summary>The ID of a process that is connected or may reconnect; null for none.</summary>
     public int? Waiting => FilesIn(waiting).Select(RunningOf).Min();
 
@@ -40,7 +42,8 @@ internal sealed class NbdGuests(string waiting, string stale, string? socket, Ac
     public bool Admits(ConnectionContext connection)
     {
         int id = PeerCredentials.Of(connection.Features.Get<IConnectionSocketFeature>()!.Socket).Process;
-        if (HostProcess.Of(id) is not { } process || !process.Names().Any(Reconnects))
+        HostProcess? process = id == Unseen.Id ? Unseen : HostProcess.Of(id);
+        if (process is null || (process != Unseen && !process.Names().Any(Reconnects)))
         {
             return true;
         }
@@ -106,6 +109,11 @@ internal sealed class NbdGuests(string waiting, string stale, string? socket, Ac
     private static int? RunningOf(string file)
     {
         string name = Path.GetFileName(file);
+        if (name.StartsWith(PrefixOf(Unseen), StringComparison.Ordinal))
+        {
+            return Unseen.Id;
+        }
+
         HostProcess? process =
             int.TryParse(name.Split('-')[0], provider: null, out int id) ? HostProcess.Of(id) : null;
         return process?.Runs() == true && name.StartsWith(PrefixOf(process), StringComparison.Ordinal)

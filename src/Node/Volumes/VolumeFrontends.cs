@@ -186,7 +186,7 @@ internal sealed class VolumeFrontends(
                 "detached or written elsewhere; restart the guest before you migrate it";
         }
 
-        if (NbdGuests.Stale is { } process)
+        if (NbdGuests.Stale is > 0 and int process)
         {
             return RefusalOf(process);
         }
@@ -225,7 +225,7 @@ internal sealed class VolumeFrontends(
         }
 
         // After a restart of the daemon, an idle QEMU has not reconnected yet.
-        if (!isForced && NbdGuests.Waiting is { } process)
+        if (!isForced && NbdGuests.Waiting is > 0 and int process)
         {
             throw new CommandException(ExitCode.Busy,
                 $"process {process} uses volume {request.Volume}, and has yet to reconnect",
@@ -341,9 +341,11 @@ internal sealed class VolumeFrontends(
     private static ExportTlsFiles? TlsOf(PeerAttachRequest wanted) =>
         wanted.SecureNbd is { } tls ? new ExportTlsFiles(tls.Certificate, tls.Key, tls.Authority) : null;
 
-    private string RefusalOf(int process) =>
-        $"process {process} may not reconnect to volume {request.Volume}, because its guest has stale " +
-        "caches; stop that process, and start it again";
+    private string RefusalOf(int process) => process == NbdGuests.Unseen.Id
+        ? $"a guest of volume {request.Volume} may have stale caches, and the daemon cannot tell it from " +
+            "others; restart the guest, and run the daemon's container with --pid host"
+        : $"process {process} may not reconnect to volume {request.Volume}, because its guest has stale " +
+            "caches; stop that process, and start it again";
 
     private bool IsNvmeAs(PeerAttachRequest other) => nvme is null ? other.Nvme is null
         : host.Metadata.State.Volume(request.Volume) is { } volume &&

@@ -93,7 +93,7 @@ internal sealed class ImageGuard
         Verify(opened.State, live);
         (ulong, uint) lastRecord = (opened.Position.LastRecord, opened.Position.LastCrc);
         bool isCopy = _stored is { } stored &&
-            (stored.IsOtherImageIn(_image.Found) || stored.CopiedAtRecord == lastRecord);
+            (stored.IsCopyIn(_image.Found) || stored.CopiedAtRecord == lastRecord);
         _copiedAtRecord = isCopy ? lastRecord : default;
         Stamp();
         return isCopy ? opened.AsCopy() : opened;

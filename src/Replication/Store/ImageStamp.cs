@@ -28,6 +28,9 @@ internal readonly record struct ImageStamp(Incarnation Incarnation, FileIdentity
 
     private const int CrcAt = 12;
 
+    /// <summary>The file in which their filesystem lies; the default if none is known.</summary>
+    public FileIdentity Disk { get; init; }
+
     /// <summary>Shows an image that was emptied in place.</summary>
     public ImageSample Sample { get; init; }
 
@@ -54,6 +57,7 @@ internal readonly record struct ImageStamp(Incarnation Incarnation, FileIdentity
         BinaryPrimitives.ReadUInt128BigEndian(block[16..]) == incarnation.Value
             ? new ImageStamp(incarnation, IdentityAt(block[32..]), IdentityAt(block[48..]))
             {
+                Disk = IdentityAt(block[96..]),
                 WasShort = (block[8] & 1) != 0,
                 WasReplaced = (block[8] & 2) != 0,
                 WasEmptied = (block[8] & 4) != 0,
@@ -66,10 +70,9 @@ internal readonly record struct ImageStamp(Incarnation Incarnation, FileIdentity
             }
             : null;
 
-    /// <summary>Whether the image is another file than the one that was stamped.</summary>
+    /// <summary>Whether the image, or the file that holds its disk, is not the stamped one.</summary>
     /// <param name="found">The stamp of the files that are there now.</param>
-    public bool IsOtherImageIn(ImageStamp found) =>
-        found.Image != Image && found.Image != default && Image != default;
+    public bool IsCopyIn(ImageStamp found) => Differ(Image, found.Image) || Differ(Disk, found.Disk);
 
     /// <summary>
     /// Whether another file has taken the image's place. If the metadata file is another one too, the replica
@@ -77,7 +80,7 @@ internal readonly record struct ImageStamp(Incarnation Incarnation, FileIdentity
     /// </summary>
     /// <param name="found">The stamp of the files that are there now.</param>
     public bool IsReplacedIn(ImageStamp found) =>
-        IsOtherImageIn(found) && (found.Metadata == Metadata || WasReplaced);
+        Differ(Image, found.Image) && (found.Metadata == Metadata || WasReplaced);
 
     public void Encode(Span<byte> block)
     {
@@ -89,8 +92,12 @@ internal readonly record struct ImageStamp(Incarnation Incarnation, FileIdentity
         Write(block[48..], Image.Inode, (ulong)Image.BirthNs);
         Write(block[64..], (ulong)Sample.OffsetBytes, Sample.Version);
         Write(block[80..], CopiedAtRecord.Number, CopiedAtRecord.Checksum);
+        Write(block[96..], Disk.Inode, (ulong)Disk.BirthNs);
         BinaryPrimitives.WriteUInt32LittleEndian(block[CrcAt..], CrcOf(block));
     }
+
+    private static bool Differ(FileIdentity one, FileIdentity other) =>
+        one != other && one != default && other != default;
 
     private static void Write(Span<byte> place, ulong first, ulong second)
     {

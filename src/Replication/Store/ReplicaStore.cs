@@ -174,7 +174,7 @@ public static class ReplicaStore
         }
 
         using var stamped = new StampedImage(image, superblock.Identity.Incarnation, FileAccess.Read);
-        return stamped.Load()?.IsOtherImageIn(stamped.Found) == true;
+        return stamped.Load()?.IsCopyIn(stamped.Found) == true;
     }
 
     /// <summary>The replica's superblock; null if it cannot be read.</summary>

@@ -1,3 +1,4 @@
+using Ublk.Uring;
 using Ublk.Uring.Native;
 using Ublk.Wire.Ids;
 
@@ -29,7 +30,10 @@ internal sealed class StampedImage : IStampedImage, IDisposable
 
         Found = new ImageStamp(
             incarnation, FileFacts.Of(_metadata)?.Identity ?? default,
-            FileFacts.Of(File) is { IsRegular: true } facts ? facts.Identity : default);
+            FileFacts.Of(File) is { IsRegular: true } facts ? facts.Identity : default)
+        {
+            Disk = DiskOf(image),
+        };
     }
 
     public string Path { get; }
@@ -94,6 +98,21 @@ internal sealed class StampedImage : IStampedImage, IDisposable
         File.Dispose();
         _metadata.Dispose();
         _block.Dispose();
+    }
+
+    private static FileIdentity DiskOf(string image)
+    {
+        try
+        {
+            string? file = LoopDevice.Under(image) is { } loop
+                ? System.IO.File.ReadAllText($"{loop}/loop/backing_file").TrimEnd('\n') : null;
+            return file is not null && FileFacts.At(file) is { IsRegular: true } facts
+                ? facts.Identity : default;
+        }
+        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+        {
+            return default;
+        }
     }
 
     // Direct where possible, as the replica's own I/O is: the page cache would be in its way.

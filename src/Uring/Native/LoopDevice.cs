@@ -7,6 +7,26 @@ public static class LoopDevice
     private const nuint GetStatus = 0x4C05;
     private const int StatusWords = 29, BackingDeviceWord = 2;
 
+    /// <summary>The sysfs directory of the loop device below a path's filesystem; null for none.</summary>
+    /// <exception cref="IOException">A device is going away.</exception>
+    public static string? Under(string path)
+    {
+        // An encrypted disk has a mapping between its filesystem and the loop device.
+        string device = $"/sys/dev/block/{PathStatus.DeviceOf(path)}";
+        while (!Directory.Exists($"{device}/loop"))
+        {
+            if (!Directory.Exists($"{device}/slaves") ||
+                Directory.GetFileSystemEntries($"{device}/slaves") is not [var below])
+            {
+                return null;
+            }
+
+            device = below;
+        }
+
+        return device;
+    }
+
     /// <summary>
     /// The block device under a loop device, as MAJOR:MINOR; null if there is none, or after an error. The
     /// kernel asks the filesystem of the backing file, so this waits while that hangs.

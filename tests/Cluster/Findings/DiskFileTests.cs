@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json;
 using System.Text.RegularExpressions;
+using Ublk.Replication.Store;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Ublk.Tests.Cluster.Standbys;
@@ -55,6 +56,24 @@ public sealed class DiskFileTests
         await TestCluster.UntilInSyncAsync(alpha, "web");
         AdminRequests.AreSame(bytes, (await alpha.BytesAsync("web@old"))[..bytes.Length]);
         Assert.Single(await File.ReadAllLinesAsync(host.Fstab), line => line != "");
+    });
+
+    [Fact]
+    public Task ACopyOfTheFileDoesNotPassForIt() => OnExt4Async(async host =>
+    {
+        await host.ChangesAsync("--size", "512M", "--class", "file");
+        await host.Node.CreateAsync("db", "--class", "file");
+        string replica = Directory.GetFiles(host.Mount, "*.img", SearchOption.AllDirectories).Single();
+        await host.ReleaseAsync();
+        await host.Node.StartAsync();
+        await host.ChangesAsync();
+        Assert.False(ReplicaStore.IsCopy(replica));
+
+        await host.ReleaseAsync();
+        await Qublk.ToolAsync("cp", "--sparse=never", host.Image, $"{host.Image}.old");
+        File.Move($"{host.Image}.old", host.Image, overwrite: true);
+        await host.Node.StartAsync();
+        (await host.AddAsync()).Refused(6, "is a copy of a replica's file");
     });
 
     [Fact]

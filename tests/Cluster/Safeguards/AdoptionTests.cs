@@ -115,7 +115,12 @@ public sealed class AdoptionTests
         AreSame(one, await alpha.BytesAsync("one@first"));
         await alpha.DoAsync("volume", "detach", "one");
 
+        // Nothing could show what the copy of an only replica lacks.
         await moved.UnmountAsync();
+        await alpha.TellsAsync("db", "replica-file-missing");
+        (await alpha.AskAsync("disk", "add", copy.Mount)).Refused(6, "is a copy of a replica's file");
+        string id = (await cluster.ViewAsync("one")).GetProperty("id").GetString()!;
+        Array.ForEach(Directory.GetFiles(copy.Mount, $"{id}-*", SearchOption.AllDirectories), File.Delete);
         await AddAsync(copy, written: 1);
 
         async Task AddAsync(TestDisk place, int written)

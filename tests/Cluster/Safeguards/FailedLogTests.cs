@@ -332,6 +332,29 @@ public sealed class FailedLogTests
     }
 
     [Fact]
+    public async Task ARestoredOnlyVoterLetsNoSnapshotExpire()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode voter = cluster.Alpha;
+            await voter.CreateAsync("db");
+            await voter.DoAsync("snapshot", "create", "db", "--name", "one");
+            await voter.DoAsync("snapshot", "rollback", "db@one", "--yes");
+            string older = await CopyMetadataAsync(voter);
+            Assert.Contains("expiresAt", (await voter.DoAsync("snapshot", "list", "--json")).Output);
+            await RestartAsync(voter, () =>
+            {
+                Directory.Delete($"{voter.Data}/metadata", recursive: true);
+                Directory.Move(older, $"{voter.Data}/metadata");
+            });
+            string listed = (await voter.DoAsync("snapshot", "list", "--json")).Output;
+            Assert.Contains("undo", listed);
+            Assert.DoesNotContain("expiresAt", listed);
+        });
+    }
+
+    [Fact]
     public async Task ARepairThatFailsHalfWayIsStillReported()
     {
         Assert.SkipUnless(Signals.IsRoot, "only root may mount filesystems");

@@ -187,6 +187,7 @@ public sealed class RecoveredMetadataTests
         string place = Path.Combine(node.Data, "metadata", part);
         Directory.Delete(place, recursive: true);
         Directory.Move(Path.Combine($"{node.Data}.metadata", part), place);
+        File.Delete(Path.Combine(node.Data, "metadata", "raft", "stamp")); // As if its disk was reverted.
         string[] verb = isRecovered ? ["recover", "--yes"] : ["show"];
         Outcome told = await node.DoAsync(["metadata", .. verb, "--data", node.Data]);
         await StartAsync(node);

@@ -114,6 +114,7 @@ public sealed class AbiLayoutTests
           Size stx_size
           Blocks stx_blocks
           Birth stx_btime
+          Change stx_ctime
           DeviceMajorOfNode stx_rdev_major
           DeviceMinorOfNode stx_rdev_minor
           DeviceMajor stx_dev_major

@@ -1,4 +1,4 @@
-using Ublk.Node.Hosting;
+using Ublk.Common;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Drills.Faults;

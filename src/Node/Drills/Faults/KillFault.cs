@@ -1,4 +1,5 @@
-using Ublk.Node.Hosting;
+using Ublk.Common;
+using Ublk.Node.Admin;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Drills.Faults;
@@ -18,7 +19,7 @@ internal sealed class KillFault(HostProcess daemon, string run, long deadlineNs)
     }
 
     public async Task<string?> ProveAsync() =>
-        !daemon.Runs() && await HostProcess.DaemonAtAsync(run) is null
+        !daemon.Runs() && await HostProcess.ListeningAtAsync(AdminSocket.In(run)) is null
             ? $"process {daemon.Id} is gone, and no daemon listens" : null;
 
     public Task EndAsync()
@@ -28,6 +29,6 @@ internal sealed class KillFault(HostProcess daemon, string run, long deadlineNs)
     }
 
     public async Task<string?> ConfirmEndAsync() =>
-        !_hold.Holds() && await HostProcess.DaemonAtAsync(run) is { } now
+        !_hold.Holds() && await HostProcess.ListeningAtAsync(AdminSocket.In(run)) is { } now
             ? $"the daemon listens as process {now.Id}" : null;
 }

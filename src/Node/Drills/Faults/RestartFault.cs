@@ -1,5 +1,5 @@
 using Ublk.Common;
-using Ublk.Node.Hosting;
+using Ublk.Node.Admin;
 
 namespace Ublk.Node.Drills.Faults;
 
@@ -20,13 +20,13 @@ internal sealed class RestartFault(HostProcess daemon, string run) : IFault
     ]);
 
     public async Task<string?> ProveAsync() =>
-        !daemon.Runs() && await HostProcess.DaemonAtAsync(run) is { } next
+        !daemon.Runs() && await HostProcess.ListeningAtAsync(AdminSocket.In(run)) is { } next
             ? $"process {next.Id} has replaced process {daemon.Id}, without a reboot" : null;
 
     public Task EndAsync() => Task.CompletedTask;
 
     public async Task<string?> ConfirmEndAsync() =>
-        await HostProcess.DaemonAtAsync(run) is { } now
+        await HostProcess.ListeningAtAsync(AdminSocket.In(run)) is { } now
             ? $"the daemon listens as process {now.Id}" : null;
 
     // A daemon that was started by hand may be in some other service's control group.

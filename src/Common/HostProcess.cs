@@ -1,10 +1,8 @@
 using System.Globalization;
 using System.Net.Sockets;
-using Ublk.Common;
-using Ublk.Node.Admin;
 using Ublk.Uring.Native;
 
-namespace Ublk.Node.Hosting;
+namespace Ublk.Common;
 
 /// <summary>One run of a program on this host. Source: proc_pid_stat(5).</summary>
 /// <param name="StartTicks">When it started, which tells it from a later process with that ID.</param>
@@ -21,14 +19,14 @@ internal sealed record HostProcess(int Id, long StartTicks)
     public static HostProcess? Of(int id) =>
         StatOf($"/proc/{id}") is { } stat ? new HostProcess(id, Number(stat[StartTime])) : null;
 
-    /// <summary>The daemon that listens in a run directory; null if none does.</summary>
-    public static async Task<HostProcess?> DaemonAtAsync(string run)
+    /// <summary>The process that listens at a unix socket; null if none does.</summary>
+    public static async Task<HostProcess?> ListeningAtAsync(string path)
     {
         using var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         try
         {
-            await socket.ConnectAsync(SocketPath.EndPointOf(AdminSocket.In(run)));
-            return Of(PeerCredentials.Of(socket).Process) is { } daemon && daemon.Runs() ? daemon : null;
+            await socket.ConnectAsync(SocketPath.EndPointOf(path));
+            return Of(PeerCredentials.Of(socket).Process) is { } found && found.Runs() ? found : null;
         }
         catch (SocketException)
         {
