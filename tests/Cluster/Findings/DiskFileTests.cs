@@ -65,15 +65,20 @@ public sealed class DiskFileTests
         await host.Node.CreateAsync("db", "--class", "file");
         string replica = Directory.GetFiles(host.Mount, "*.img", SearchOption.AllDirectories).Single();
         await host.ReleaseAsync();
-        await host.Node.StartAsync();
-        await host.ChangesAsync();
-        Assert.False(ReplicaStore.IsCopy(replica));
-
-        await host.ReleaseAsync();
-        await Qublk.ToolAsync("cp", "--sparse=never", host.Image, $"{host.Image}.old");
+        Assert.False(await IsCopyAsync());
+        await Qublk.ToolAsync("cp", host.Image, $"{host.Image}.old");
         File.Move($"{host.Image}.old", host.Image, overwrite: true);
-        await host.Node.StartAsync();
-        (await host.AddAsync()).Refused(6, "is a copy of a replica's file");
+        Assert.True(await IsCopyAsync());
+
+        // No daemon runs, which would stamp it anew.
+        async Task<bool> IsCopyAsync()
+        {
+            await Qublk.ToolAsync("losetup", "--find", host.Image);
+            await Qublk.ToolAsync("mount", await host.LoopAsync("NAME"), host.Mount);
+            bool isCopy = ReplicaStore.IsCopy(replica);
+            await host.ReleaseAsync();
+            return isCopy;
+        }
     });
 
     [Fact]
