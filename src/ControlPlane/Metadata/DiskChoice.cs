@@ -52,7 +52,8 @@ internal sealed class DiskChoice(
             bool hasEncrypted = suitable.Any(room => room.IsEncrypted == true);
             encrypted += hasEncrypted ? 1 : 0;
             plain += suitable.Length > 0 && !hasEncrypted ? 1 : 0;
-            silent += own is [] ? 1 : 0;
+            silent += own is [] && node.Disks.Any(
+                disk => !disk.IsDraining && DiskRecord.Suits(disk.Class, diskClass)) ? 1 : 0;
         }
 
         // The nodes that do not answer may be the encrypted ones.

@@ -44,8 +44,13 @@ internal sealed class NbdConnection
     /// <summary>Why the client was disconnected; null after a normal close.</summary>
     public string? Complaint { get; private set; }
 
-    /// <summary>Whether nothing has given the client a reason to connect again.</summary>
-    public bool WasSound => Complaint is null && _transmission?.HasTargetFailed != true;
+    /// <summary>How it has ended, unless the server has stopped.</summary>
+    public NbdEnd End => (Complaint, _transmission) switch
+    {
+        (not null, _) or (_, { IsTargetGone: true }) => NbdEnd.CutOff,
+        (_, { HasTargetFailed: true }) => NbdEnd.HungUpAfterError,
+        _ => NbdEnd.HungUp,
+    };
 
     /// <summary>Starts the negotiation.</summary>
     public void Start() => Ended = RunAsync();

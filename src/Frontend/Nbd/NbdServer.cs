@@ -154,7 +154,7 @@ public sealed class NbdServer
             Options.OnFault?.Invoke(complaint);
         }
 
-        Options.Gate?.OnEnded(connection.Accepted, hasHungUp: connection.WasSound && !_isStopping);
+        Options.Gate?.OnEnded(connection.Accepted, _isStopping ? NbdEnd.CutOff : connection.End);
         _isReserved = false;
         return _connections.Remove(connection);
     });

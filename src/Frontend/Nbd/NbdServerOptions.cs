@@ -22,8 +22,18 @@ public interface INbdGate
     bool Admits(ConnectionContext connection);
 
     /// <summary>An admitted connection has closed.</summary>
-    /// <param name="hasHungUp">Whether the client has ended it in order, and the server goes on.</param>
-    void OnEnded(ConnectionContext connection, bool hasHungUp);
+    void OnEnded(ConnectionContext connection, NbdEnd how);
+}
+
+/// <summary>How a connection has ended.</summary>
+public enum NbdEnd
+{
+    /// <summary>It broke, or the server has closed it.</summary>
+    CutOff,
+    /// <summary>The client has closed it in order.</summary>
+    HungUp,
+    /// <summary>The same, after the target had failed a request.</summary>
+    HungUpAfterError,
 }
 
 /// <summary>Limits of a server. Each is per connection unless it says otherwise.</summary>

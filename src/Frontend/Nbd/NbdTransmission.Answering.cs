@@ -9,8 +9,11 @@ internal sealed partial class NbdTransmission
 {
     private int _unsentPayloads;
 
-    /// <summary>Whether a request has failed that was valid.</summary>
+    /// <summary>Whether the target has failed a request.</summary>
     public bool HasTargetFailed { get; private set; }
+
+    /// <summary>Whether the client was disconnected because the target has shut down.</summary>
+    public bool IsTargetGone { get; private set; }
 
     void IPayloadOwner.OnPayloadSent(in IoBuffer payload)
     {
@@ -56,8 +59,9 @@ internal sealed partial class NbdTransmission
     // A client that reconnects finds the volume's new server; an error would reach its filesystem.
     private void AnswerOrLeave(in NbdRequest request, NbdOutcome outcome)
     {
-        _isStopping |= outcome == NbdOutcome.TargetGone;
-        HasTargetFailed |= outcome is NbdOutcome.TargetGone or NbdOutcome.IoError;
+        IsTargetGone |= outcome == NbdOutcome.TargetGone;
+        HasTargetFailed |= outcome == NbdOutcome.IoError;
+        _isStopping |= IsTargetGone;
         if (outcome == NbdOutcome.Done || !_isStopping)
         {
             Answer(request, outcome);

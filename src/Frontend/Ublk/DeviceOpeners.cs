@@ -14,8 +14,8 @@ public static class DeviceOpeners
     public static bool ExistForSure(string disk) =>
         UnlessGone(() => new FileInfo("/proc/1/root").LinkTarget) is not null ? Exist(disk)
             : throw new UblkException(UblkError.Busy,
-                $"a guest may have {disk} open; before Linux 7.0, this process needs CAP_SYS_PTRACE to " +
-                "find that out. Give it that capability, or use --force");
+                $"a guest may have {disk} open, and this process needs CAP_SYS_PTRACE to find that out. " +
+                "Give it that capability, or use --force");
 
     /// <summary>Whether the disk or a partition is mounted, open in a process, or under a loop.</summary>
     /// <param name="disk">Its path, such as /dev/ublkb0.</param>

@@ -20,30 +20,32 @@ internal sealed class NbdGuests(string waiting, string stale, string? socket, Ac
     : INbdGate
 {
     // The beginnings of their names. The users of a library reconnect by themselves, and so know of it.
-    private static readonly string[] s_programs = ["qemu", "kvm", "nbdkit", "nbd-client"];
+    private static readonly string[] s_qemu = ["qemu", "kvm"], s_others = ["nbdkit", "nbd-client"];
 
     private readonly string _socketHash =
         Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(socket ?? "")), 0, 8);
 
     private readonly Lock _lock = new();
-    private readonly Dictionary<ConnectionContext, string> _connected = [];
+    private readonly Dictionary<ConnectionContext, (string Path, bool IsQemu)> _connected = [];
     private readonly HashSet<HostProcess> _refused = [];
 
     /// <summary>Stands for all processes outside the daemon's PID namespace, and never ends.</summary>
     public static HostProcess Unseen { get; } = new(0, 0);
 
     /// <summary>The ID of a process that is connected or may reconnect; null for none.</summary>
-    public int? Waiting => FilesIn(waiting).Select(RunningOf).Min();
+    public int? Waiting => FilesIn(waiting).Select(RunningOf).Max();
 
     /// <summary>The ID of a process that is refused; null for none.</summary>
     public int? Stale => FilesIn(stale)
-        .Where(file => file.EndsWith(_socketHash, StringComparison.Ordinal)).Select(RunningOf).Min();
+        .Where(file => file.EndsWith(_socketHash, StringComparison.Ordinal)).Select(RunningOf).Max();
 
     public bool Admits(ConnectionContext connection)
     {
         int id = PeerCredentials.Of(connection.Features.Get<IConnectionSocketFeature>()!.Socket).Process;
         HostProcess? process = id == Unseen.Id ? Unseen : HostProcess.Of(id);
-        if (process is null || (process != Unseen && !process.Names().Any(Reconnects)))
+        string[] names = [.. process?.Names() ?? []];
+        bool isQemu = IsAmong(names, s_qemu);
+        if (process is null || !(process == Unseen || isQemu || IsAmong(names, s_others)))
         {
             return true;
         }
@@ -53,7 +55,7 @@ internal sealed class NbdGuests(string waiting, string stale, string? socket, Ac
         {
             if (!File.Exists(Path.Combine(stale, name)))
             {
-                return TryKeep(connection, Path.Combine(waiting, name));
+                return TryKeep(connection, Path.Combine(waiting, name), isQemu);
             }
 
             if (_refused.Add(process))
@@ -65,14 +67,20 @@ internal sealed class NbdGuests(string waiting, string stale, string? socket, Ac
         }
     }
 
-    public void OnEnded(ConnectionContext connection, bool hasHungUp)
+    // After an error, nbdkit hangs up in order to try again. QEMU does so only when it gives the disk up.
+    public void OnEnded(ConnectionContext connection, NbdEnd how)
     {
         lock (_lock)
         {
-            if (_connected.Remove(connection, out string? path) && hasHungUp &&
-                !_connected.ContainsValue(path) && File.Exists(path))
+            if (!_connected.Remove(connection, out (string Path, bool IsQemu) guest))
             {
-                File.Delete(path);
+                return;
+            }
+
+            bool hasLeft = how == NbdEnd.HungUp || (how == NbdEnd.HungUpAfterError && guest.IsQemu);
+            if (hasLeft && !_connected.ContainsValue(guest) && File.Exists(guest.Path))
+            {
+                File.Delete(guest.Path);
             }
         }
     }
@@ -98,8 +106,8 @@ internal sealed class NbdGuests(string waiting, string stale, string? socket, Ac
         }
     }
 
-    private static bool Reconnects(string program) =>
-        s_programs.Any(one => program.StartsWith(one, StringComparison.Ordinal));
+    private static bool IsAmong(string[] names, string[] programs) =>
+        names.Any(name => programs.Any(one => name.StartsWith(one, StringComparison.Ordinal)));
 
     private static string PrefixOf(HostProcess process) => $"{process.Id}-{process.StartTicks}-";
 
@@ -120,13 +128,13 @@ internal sealed class NbdGuests(string waiting, string stale, string? socket, Ac
             ? id : null;
     }
 
-    private bool TryKeep(ConnectionContext connection, string path)
+    private bool TryKeep(ConnectionContext connection, string path, bool isQemu)
     {
         try
         {
             _ = Directory.CreateDirectory(waiting);
             File.WriteAllBytes(path, []);
-            _connected[connection] = path;
+            _connected[connection] = (path, isQemu);
             return true;
         }
         catch (IOException)

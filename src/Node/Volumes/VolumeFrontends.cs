@@ -225,11 +225,15 @@ internal sealed class VolumeFrontends(
         }
 
         // After a restart of the daemon, an idle QEMU has not reconnected yet.
-        if (!isForced && NbdGuests.Waiting is > 0 and int process)
+        if (!isForced && !request.IsReadOnly && NbdGuests.Waiting is { } process)
         {
-            throw new CommandException(ExitCode.Busy,
-                $"process {process} uses volume {request.Volume}, and has yet to reconnect",
-                "stop it first, or use --force");
+            throw process == NbdGuests.Unseen.Id
+                ? new CommandException(ExitCode.Busy,
+                    $"a client of volume {request.Volume} may have yet to reconnect",
+                    "if it has ended, connect to the socket once, as with nbdinfo, and repeat the command")
+                : new CommandException(ExitCode.Busy,
+                    $"process {process} uses volume {request.Volume}, and has yet to reconnect",
+                    "stop it first, or use --force");
         }
 
         if (!isForced && _guest is { Server.IsConnected: true })

@@ -70,9 +70,10 @@ internal readonly record struct ImageStamp(Incarnation Incarnation, FileIdentity
             }
             : null;
 
-    /// <summary>Whether the image, or the file that holds its disk, is not the stamped one.</summary>
+    /// <summary>Whether one of its files, or the file that holds its disk, is not the stamped one.</summary>
     /// <param name="found">The stamp of the files that are there now.</param>
-    public bool IsCopyIn(ImageStamp found) => Differ(Image, found.Image) || Differ(Disk, found.Disk);
+    public bool IsCopyIn(ImageStamp found) =>
+        Differ(Image, found.Image) || Differ(Metadata, found.Metadata) || Differ(Disk, found.Disk);
 
     /// <summary>
     /// Whether another file has taken the image's place. If the metadata file is another one too, the replica

@@ -1,4 +1,3 @@
-using Ublk.Uring;
 using Ublk.Uring.Native;
 using Ublk.Wire.Ids;
 
