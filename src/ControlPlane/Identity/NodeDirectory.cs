@@ -272,7 +272,8 @@ internal sealed class NodeDirectory : IDisposable
         foreach (string entry in Directory.EnumerateFileSystemEntries(Root))
         {
             bool isEmptyOwn = (entry == MetadataPath || entry == ReplicasPath) &&
-                Directory.EnumerateFileSystemEntries(entry).All(inner => MetadataFiles.IsCopy(inner));
+                Directory.EnumerateFileSystemEntries(entry).All(inner => MetadataFiles.IsCopy(inner) ||
+                    Path.GetFileName(inner).StartsWith(RunMark.Prefix, StringComparison.Ordinal));
             if (!isEmptyOwn && !ours.Contains(Path.GetFileName(entry), StringComparer.Ordinal))
             {
                 throw new CommandException(ExitCode.BadImage,

@@ -195,7 +195,7 @@ internal sealed partial class ClusterMetadata
         try
         {
             await ClusterRecovery.StopWorkAsync(log, machine, _time, cancellationToken);
-            _options.OnLoss?.Invoke($"the log in {_files.LogPath} is a copy, which may be old");
+            _options.OnLoss?.Invoke($"{_files.LogPath} is a copy, and lacks any that were made after it");
         }
         catch
         {

@@ -1,5 +1,4 @@
 using Ublk.ControlPlane.Contracts;
-using Ublk.Uring;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Disks;

@@ -330,6 +330,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
         await _voters.DisposeAsync();
         await _server.DisposeAsync();
         await _loops.StopAsync();
+        await _host.Replicas.LeaveAsync();
         await Metadata.DisposeAsync();
         Peers.Dispose();
         _ending.Dispose();

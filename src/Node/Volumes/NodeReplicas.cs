@@ -68,6 +68,14 @@ internal sealed partial class NodeReplicas
     public Task FollowAsync(CancellationToken ending) =>
         Task.WhenAny(CheckDisksAsync(ending), ServeNewAsync(ending)).Unwrap();
 
+    /// <summary>After the replicas were closed: so a copy from this run will be seen to be old.</summary>
+    public async Task LeaveAsync()
+    {
+        IEnumerable<NodeDisk> disks = ServedOf(only: null).Select(pair => pair.Value.Disk).Distinct();
+        await Task.WhenAll(disks.Select(disk => Task.Run(() => RenewMark(disk))))
+            .WaitAtMostAsync(s_checkPause, _time);
+    }
+
     /// <summary>A replica that is served, on the loop of its volume; null for one that is not.</summary>
     public ServedReplica? Find(ReplicaName name) => FindServed(name)?.Replica;
 
@@ -134,6 +142,9 @@ internal sealed partial class NodeReplicas
 
     /// <summary>Path of a replica's image, on <see cref="DiskOf"/>.</summary>
     public string ImageOf(ReplicaName name) => ImageOn(DiskOf(name), name);
+
+    private static void RenewMark(NodeDisk disk) => RunMark.Renew(
+        disk.Folder, () => Array.ForEach(Directory.GetFiles(disk.Folder, "*.img"), ReplicaStore.MarkAsCopy));
 
     private static string ImageOn(NodeDisk disk, ReplicaName name) =>
         Path.Combine(disk.Folder, $"{VolumeOf(name)}-{name.Replica}.img");
@@ -275,6 +286,7 @@ internal sealed partial class NodeReplicas
 
     private async Task<Served> ServeAsync(ReplicaName name, NodeDisk disk)
     {
+        await Task.Run(() => RenewMark(disk));
         LoopSeat seat = _loops.AssignLoop(VolumeOf(name));
         ServedReplica replica = await seat.Home.Loop.InvokeAsync(
             () => seat.Home.Replicas.Add(ImageOn(disk, name), disk.Contention));

@@ -177,6 +177,19 @@ public static class ReplicaStore
         return stamped.Load()?.IsCopyIn(stamped.Found) == true;
     }
 
+    /// <summary>Makes the next opening treat a replica's files as copies.</summary>
+    public static void MarkAsCopy(string image)
+    {
+        if (TryReadSuperblock(image) is not { } superblock)
+        {
+            return;
+        }
+
+        using var stamped = new StampedImage(image, superblock.Identity.Incarnation, FileAccess.ReadWrite);
+        ImageStamp stamp = stamped.Load() ?? stamped.Found;
+        stamped.Store(stamp with { Metadata = new(Inode: ulong.MaxValue, BirthNs: 0) }, isDurable: true);
+    }
+
     /// <summary>The replica's superblock; null if it cannot be read.</summary>
     public static Superblock? TryReadSuperblock(string image)
     {

@@ -70,6 +70,24 @@ public sealed class OwnFilesTests
         await HoldsAsync(cluster, data);
     });
 
+    // cp keeps the identity of a file that it overwrites.
+    [Fact]
+    public Task SoIsOneThatWasWrittenOverTheFiles() => RunAsync(3, async cluster =>
+    {
+        TestNode alpha = cluster.Alpha;
+        await alpha.ServeFullAsync("db", Mebibytes, "alpha", "beta", "gamma");
+        string folder = alpha.FolderOf(null);
+        await Qublk.ToolAsync("cp", "--archive", folder, $"{folder}.copy");
+        byte[] data = await alpha.FillAsync("db", Mebibytes, seed: 1);
+        await alpha.TerminateAsync();
+        File.Delete(Directory.GetFiles($"{folder}.copy", "*.qmeta").Single());
+        File.Delete(Directory.GetFiles($"{folder}.copy", "*.qsums").Single());
+        await Qublk.ToolAsync("cp", "--archive", $"{folder}.copy/.", folder);
+
+        await alpha.StartAsync();
+        await HoldsAsync(cluster, data);
+    });
+
     [Fact]
     public Task CopiesOfAllReplicasKeepTheirChecksums() => RunAsync(3, async cluster =>
     {
