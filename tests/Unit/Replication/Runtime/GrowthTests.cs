@@ -187,7 +187,8 @@ public sealed class GrowthTests
         volume.Stop();
         foreach (string image in former)
         {
-            File.Move(image + ".former", ReplicaFormat.MetadataPath(image), overwrite: true);
+            // In place, because another file would count as a copy.
+            File.Copy(image + ".former", ReplicaFormat.MetadataPath(image), overwrite: true);
             File.Delete(new FileInfo(ReplicaFormat.LivePath(image)).LinkTarget!);
             using FileStream file = File.OpenWrite(image);
             file.SetLength(16 * MiB);
