@@ -35,6 +35,7 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
         Leases.Map(routes);
         Copier.Map(routes);
         WriterSide.MapCuts(routes, volume => daemon.Served(volume.Name, volume.Id), daemon.Log);
+        routes.MapOrder(SnapshotRpcs.Sync, volume => daemon.Served(volume.Name, volume.Id).ReportAsync());
         routes.Map(SnapshotRpcs.List, (request, _) => Task.FromResult(ReportOf(request.Volume)));
         routes.Map(SnapshotRpcs.Pending, reconciler.PendingAsync);
         routes.MapOrder(SnapshotRpcs.Delete, request =>
