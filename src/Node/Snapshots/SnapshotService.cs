@@ -229,8 +229,10 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             copies[0].Stored.Record.Replica.Volume,
             copies[0].Stored.Record.ToSnapshot(
                 copies[0].Stored.Snapshot, [.. copies.Select(one => one.Place)]) with { Rules = rules }))];
-        bool isRecorded = await TryRecordAsync(made, cut);
-        if (isRecorded)
+
+        // Without a metadata leader, the nodes that have the copies record them later.
+        bool mayBeRecorded = cluster.Metadata.Leader is not null;
+        if (mayBeRecorded && await TryRecordAsync(made, cut))
         {
             await Task.WhenAll(
                 made.Select(one => AwaitSafeAsync(new(one.Volume, one.Snapshot.Id), cancellationToken)));
@@ -246,7 +248,7 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         if (needsQuorum && warnings.Count == 0 &&
             Array.Find(found, one => one.Record.IsWeakerThanWrites(one.Volume)) is { } weak)
         {
-            await UndoAsync(cut, isRecorded ? found : []);
+            await UndoAsync(cut, mayBeRecorded ? found : []);
             throw TooFewCopies(weak);
         }
 
@@ -260,13 +262,15 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         "see 'qublk disk list' for the space of the others, or accept that with --copies " +
         $"{weak.Record.Copies.Count}");
 
-    private async Task UndoAsync(SnapshotCoordinator cut, FoundSnapshot[] recorded)
+    private async Task UndoAsync(SnapshotCoordinator cut, FoundSnapshot[] mayBeRecorded)
     {
-        // Another snapshot may have got the name meanwhile.
-        foreach (FoundSnapshot one in recorded.Where(
-            one => cluster.Metadata.State.Snapshot(one.Key) is { IsDeleted: false }))
+        foreach (FoundSnapshot one in mayBeRecorded)
         {
-            await DeleteSnapshotAsync(one.Volume.Name, one.Record.Name, CancellationToken.None);
+            // This node may not have seen the record yet, and another snapshot may have got the name.
+            if ((await cluster.Metadata.ReadAsync()).Snapshot(one.Key) is { IsDeleted: false })
+            {
+                await DeleteSnapshotAsync(one.Volume.Name, one.Record.Name, CancellationToken.None);
+            }
         }
 
         await cut.DiscardAsync();
@@ -290,14 +294,13 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         return warnings;
     }
 
-    // Without a metadata leader, the nodes that have the copies record them later.
+    // False if the outcome is unknown.
     private async Task<bool> TryRecordAsync(NewSnapshot[] made, SnapshotCoordinator cut)
     {
         try
         {
             var record = new RecordSnapshots(made, IsAdoption: false) { IgnoresDeleted = true };
-            return cluster.Metadata.Leader is not null &&
-                await cluster.ExecuteAsync(record, CancellationToken.None) is not null;
+            return await cluster.ExecuteAsync(record, CancellationToken.None) is not null;
         }
         catch (MetadataException)
         {
