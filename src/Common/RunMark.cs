@@ -1,7 +1,7 @@
 namespace Ublk.Common;
 
 /// <summary>
-/// An empty directory beside a disk's replicas, which gets a new name whenever they are opened or closed. An
+/// An empty directory beside a disk's replicas, which gets a new name when a daemon starts and stops. An
 /// old copy that is written over the files leaves them their identity, but brings its own mark along.
 /// </summary>
 internal static class RunMark

@@ -1,4 +1,6 @@
+using Ublk.Common;
 using Ublk.Frontend.Targets;
+using Ublk.Replication.Checksums;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
@@ -123,6 +125,13 @@ internal sealed class LocalBacking
             if (!options.ReadOnly && options.TakenOverId is null)
             {
                 ReplicaFormat.RequireNoReplica(options.Image, "add --read-only, or serve a copy of it");
+            }
+
+            if (options.ReadOnly && options.TakenOverId is null &&
+                ChecksumScan.FlawOf(options.Image) is { } flaw)
+            {
+                throw new CommandException(ExitCode.BadImage, $"{options.Image} is a replica that {flaw}",
+                    "choose another replica; to take this one as it is, serve a copy of only its image");
             }
 
             // The format first: a compressed file has an odd size too, and extending it does not help.

@@ -2,7 +2,6 @@ using Ublk.Common;
 using Ublk.Local;
 using Ublk.Replication.Checksums;
 using Ublk.Replication.Snapshots;
-using Ublk.Replication.Store;
 using Ublk.Uring;
 
 namespace Ublk.Cli.Import;
@@ -54,7 +53,7 @@ internal static class ImageFiles
             return await QemuImage.OpenAsync(path, format, mayFollow, time, cancellationToken);
         }
 
-        RequireWholeIfReplica(File.ResolveLinkTarget(path, returnFinalTarget: true)?.FullName ?? path);
+        RequireWholeIfReplica(path);
         return new RawImage(path);
     }
 
@@ -66,28 +65,7 @@ internal static class ImageFiles
     // The new volume would give fresh checksums to whatever it is filled with.
     private static void RequireWholeIfReplica(string path)
     {
-        if (!File.Exists(ReplicaFormat.MetadataPath(path)))
-        {
-            return;
-        }
-
-        string? problem;
-        try
-        {
-            OpenedReplica replica = ReplicaStore.Inspect(path, SystemBoot.Of(path));
-            problem = replica.State.Missing.Count > 0 ? "was in a resync, and mixes old and new data" : null;
-            if (problem is null && replica.KeepsChecksums &&
-                ChecksumScan.Run(path, SystemBoot.Of(path), (_, _) => { }).Damaged is > 0 and var blocks)
-            {
-                problem = $"has corrupt blocks of 4 KiB: {blocks}";
-            }
-        }
-        catch (ReplicaStoreException unusable)
-        {
-            problem = $"cannot be checked ({unusable.Message})";
-        }
-
-        if (problem is not null)
+        if (ChecksumScan.FlawOf(path) is { } problem)
         {
             throw new CommandException(ExitCode.BadImage, $"{path} is a replica that {problem}",
                 "choose another replica; to take this one as it is, import a copy of only its image");

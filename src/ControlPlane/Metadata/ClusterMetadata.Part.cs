@@ -150,7 +150,8 @@ internal sealed partial class ClusterMetadata
         }
 
         // No leader could repair an only voter, so it goes on with what it has, and reports the loss.
-        long knownIndex = _heard.Voters.Count > 1 ? MarkOfLog()?.Index ?? 0 : 0;
+        long appliedIndex = MarkOfLog()?.Index ?? 0;
+        long knownIndex = _heard.Voters.Count > 1 ? appliedIndex : 0;
         var machine = new ClusterLog(_newest);
         RaftLog log = await RaftLog.StartAsync(
             new RaftLogOptions
@@ -170,7 +171,8 @@ internal sealed partial class ClusterMetadata
                 Time = _time,
             },
             machine, cancellationToken);
-        if (log.Voters.Count == 1 && IsAmong(log.Voters) && RaftStamp.IsCopy(_files.LogPath))
+        if (log.Voters.Count == 1 && IsAmong(log.Voters) && !isNew &&
+            (log.FoundIndex < appliedIndex || RaftStamp.IsCopy(_files.LogPath)))
         {
             await StopOldWorkAsync(log, machine, cancellationToken);
         }
@@ -189,13 +191,14 @@ internal sealed partial class ClusterMetadata
         _logger.PartBegun();
     }
 
-    // No other voter could tell that the copy is old.
+    // The revision is not raised as in a recovery: a copy from before the cluster had three voters would then
+    // outrank their state.
     private async Task StopOldWorkAsync(RaftLog log, ClusterLog machine, CancellationToken cancellationToken)
     {
         try
         {
             await ClusterRecovery.StopWorkAsync(log, machine, _time, cancellationToken);
-            _options.OnLoss?.Invoke($"{_files.LogPath} is a copy, and lacks any that were made after it");
+            _options.OnLoss?.Invoke($"{_files.LogPath} is a copy, or has lost its last entries");
         }
         catch
         {

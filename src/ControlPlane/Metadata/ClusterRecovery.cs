@@ -99,6 +99,7 @@ internal static class ClusterRecovery
         RaftLog log = await RaftLog.StartAsync(Alone(files.LogPath, self, time), machine, cancellationToken);
         await using (log)
         {
+            await SkipAsync(log, machine, time, cancellationToken);
             await StopWorkAsync(log, machine, time, cancellationToken);
         }
 
@@ -140,11 +141,11 @@ internal static class ClusterRecovery
         files.AdoptNewLog();
     }
 
-    /// <summary>Raises the revision of an only voter that has just started, and stops all work.</summary>
+    /// <summary>Commits <see cref="StopsOf"/> in the log of an only voter that has just started.</summary>
     public static async Task StopWorkAsync(
         RaftLog log, ClusterLog machine, TimeProvider time, CancellationToken cancellationToken)
     {
-        await SkipAsync(log, machine, time, cancellationToken);
+        await AwaitLeadAsync(log, time, cancellationToken);
         foreach (ClusterCommand stop in StopsOf(machine.State))
         {
             _ = await log.ProposeAsync(
@@ -158,8 +159,8 @@ internal static class ClusterRecovery
         Directory = path, Self = self, Listen = new IPEndPoint(IPAddress.Loopback, 0), Time = time,
     };
 
-    private static async Task SkipAsync(
-        RaftLog log, ClusterLog machine, TimeProvider time, CancellationToken cancellationToken)
+    private static async Task AwaitLeadAsync(
+        RaftLog log, TimeProvider time, CancellationToken cancellationToken)
     {
         bool hasEnded = await Polling.UntilAsync(
             () => log.IsLeader || log.Faulted.IsCompleted, s_leaderPause, s_leaderLimit, time,
@@ -173,6 +174,12 @@ internal static class ClusterRecovery
 
         // Once this node leads, the whole log gets applied.
         await log.BarrierAsync(cancellationToken);
+    }
+
+    private static async Task SkipAsync(
+        RaftLog log, ClusterLog machine, TimeProvider time, CancellationToken cancellationToken)
+    {
+        await AwaitLeadAsync(log, time, cancellationToken);
         ulong above = machine.State.Revision + SkipRevisions.Farthest;
         byte[] skip = CommandLevels.At(machine.State.Level, new SkipRevisions(above)).Encode();
         _ = await log.ProposeAsync(skip, cancellationToken);

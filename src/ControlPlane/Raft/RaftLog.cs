@@ -79,6 +79,9 @@ internal sealed partial class RaftLog : IAsyncDisposable
     /// <summary>Whether this voter takes proposals now.</summary>
     public bool IsLeader => _fault is null && !LeadershipToken().IsCancellationRequested;
 
+    /// <summary>The last entry that its files had at the start.</summary>
+    public long FoundIndex { get; private set; }
+
     /// <summary>The last entry that was applied here, which is committed and durable.</summary>
     public long AppliedIndex => _wal.LastAppliedIndex;
 
@@ -121,6 +124,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
             log = new RaftLog(options, directory, voters, snapshots);
             await log._wal.InitializeAsync(cancellationToken);
             await log._wal.RequirePromisesAsync(options.KnownIndex, cancellationToken);
+            log.FoundIndex = log._wal.LastEntryIndex;
             snapshots.TakeSnapshots();
             if (isNew)
             {

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Identity;
@@ -35,6 +36,7 @@ internal sealed partial class NodeReplicas
     private readonly SpaceReservations _room;
     private readonly Lock _lock = new();
     private readonly Dictionary<ReplicaName, Served> _served = [];
+    private readonly ConcurrentDictionary<NodeDisk, bool> _marked = [];
     private Dictionary<NodeDisk, Task> _serving = [];
 
     /// <summary>Starts with no replicas served.</summary>
@@ -69,12 +71,9 @@ internal sealed partial class NodeReplicas
         Task.WhenAny(CheckDisksAsync(ending), ServeNewAsync(ending)).Unwrap();
 
     /// <summary>After the replicas were closed: so a copy from this run will be seen to be old.</summary>
-    public async Task LeaveAsync()
-    {
-        IEnumerable<NodeDisk> disks = ServedOf(only: null).Select(pair => pair.Value.Disk).Distinct();
-        await Task.WhenAll(disks.Select(disk => Task.Run(() => RenewMark(disk))))
+    public async Task LeaveAsync() =>
+        await Task.WhenAll(_marked.Keys.Select(disk => Task.Run(() => RenewMark(disk))))
             .WaitAtMostAsync(s_checkPause, _time);
-    }
 
     /// <summary>A replica that is served, on the loop of its volume; null for one that is not.</summary>
     public ServedReplica? Find(ReplicaName name) => FindServed(name)?.Replica;
@@ -286,7 +285,11 @@ internal sealed partial class NodeReplicas
 
     private async Task<Served> ServeAsync(ReplicaName name, NodeDisk disk)
     {
-        await Task.Run(() => RenewMark(disk));
+        if (_marked.TryAdd(disk, true))
+        {
+            await Task.Run(() => RenewMark(disk));
+        }
+
         LoopSeat seat = _loops.AssignLoop(VolumeOf(name));
         ServedReplica replica = await seat.Home.Loop.InvokeAsync(
             () => seat.Home.Replicas.Add(ImageOn(disk, name), disk.Contention));

@@ -27,6 +27,33 @@ public sealed record ChecksumReport
 /// <summary>Verifies the whole image of an unused replica against its checksums. Changes nothing.</summary>
 public static class ChecksumScan
 {
+    /// <summary>Why an image does not hold its volume alone; null if it does, or is no replica.</summary>
+    public static string? FlawOf(string path)
+    {
+        string image = File.ResolveLinkTarget(path, returnFinalTarget: true)?.FullName ?? path;
+        if (!File.Exists(ReplicaFormat.MetadataPath(image)))
+        {
+            return null;
+        }
+
+        try
+        {
+            OpenedReplica replica = ReplicaStore.Inspect(image, SystemBoot.Of(image));
+            if (replica.State.Missing.Count > 0)
+            {
+                return "was in a resync, and mixes old and new data";
+            }
+
+            return replica.KeepsChecksums &&
+                Run(image, SystemBoot.Of(image), (_, _) => { }).Damaged is > 0 and var blocks
+                ? $"has corrupt blocks of 4 KiB: {blocks}" : null;
+        }
+        catch (ReplicaStoreException unusable)
+        {
+            return $"cannot be checked ({unusable.Message})";
+        }
+    }
+
     /// <summary>Maximum number of ranges reported.</summary>
     public const int MaxRanges = 100;
 

@@ -331,8 +331,10 @@ public sealed class FailedLogTests
         });
     }
 
-    [Fact]
-    public async Task ARestoredOnlyVoterLetsNoSnapshotExpire()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task AnOnlyVoterWithAnOldLogLetsNoSnapshotExpire(bool isCopy)
     {
         await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
         await cluster.GuardAsync(async () =>
@@ -343,10 +345,17 @@ public sealed class FailedLogTests
             await voter.DoAsync("snapshot", "rollback", "db@one", "--yes");
             string older = await CopyMetadataAsync(voter);
             Assert.Contains("expiresAt", (await voter.DoAsync("snapshot", "list", "--json")).Output);
+            await TestCluster.UntilChangedAsync(voter);
             await RestartAsync(voter, () =>
             {
-                Directory.Delete($"{voter.Data}/metadata", recursive: true);
-                Directory.Move(older, $"{voter.Data}/metadata");
+                // Without its stamp, only the saved state tells that the log is old.
+                string part = isCopy ? "" : "/raft";
+                Directory.Delete($"{voter.Data}/metadata{part}", recursive: true);
+                Directory.Move(older + part, $"{voter.Data}/metadata{part}");
+                if (!isCopy)
+                {
+                    File.Delete($"{LogOf(voter)}/stamp");
+                }
             });
             string listed = (await voter.DoAsync("snapshot", "list", "--json")).Output;
             Assert.Contains("undo", listed);

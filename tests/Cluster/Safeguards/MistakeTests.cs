@@ -96,6 +96,8 @@ public sealed class MistakeTests
         (await bench.ShellAsync(alpha, $"printf rot 1<>link; {Create} link rotten"))
             .Refused(BadImage, "is a replica that has corrupt blocks", "a copy of only its image");
         Assert.Null(await alpha.VolumeAsync("rotten"));
+        (await bench.ShellAsync(alpha, "\"$@\" local export link --nbd ./socket --read-only"))
+            .Refused(BadImage, "is a replica that has corrupt blocks");
     });
 
     [Fact]
