@@ -100,6 +100,14 @@ internal sealed class LocalBacking
 
     private static BlockImage OpenImage(LocalOptions options)
     {
+        // First, because the scan takes the image's lock itself.
+        if (options is { ReadOnly: true, TakenOverId: null } && File.Exists(options.Image) &&
+            ChecksumScan.FlawOf(options.Image) is { } flaw)
+        {
+            throw new CommandException(ExitCode.BadImage, $"{options.Image} is a replica that {flaw}",
+                "choose another replica; to take this one as it is, serve a copy of only its image");
+        }
+
         try
         {
             return BlockImage.Open(options.Image, options.ReadOnly, options.Direct);
@@ -125,13 +133,6 @@ internal sealed class LocalBacking
             if (!options.ReadOnly && options.TakenOverId is null)
             {
                 ReplicaFormat.RequireNoReplica(options.Image, "add --read-only, or serve a copy of it");
-            }
-
-            if (options.ReadOnly && options.TakenOverId is null &&
-                ChecksumScan.FlawOf(options.Image) is { } flaw)
-            {
-                throw new CommandException(ExitCode.BadImage, $"{options.Image} is a replica that {flaw}",
-                    "choose another replica; to take this one as it is, serve a copy of only its image");
             }
 
             // The format first: a compressed file has an odd size too, and extending it does not help.

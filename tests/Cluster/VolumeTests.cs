@@ -36,8 +36,9 @@ public sealed class VolumeTests
             await alpha.DoAsync("volume", "delete", "db", "--yes");
             Assert.All(images, image => Assert.False(File.Exists(image), image));
             (await alpha.AskAsync("volume", "show", "db")).Refused(NotFound, "no volume db");
-            Assert.All(cluster.Nodes, node => Assert.Empty(
-                Directory.EnumerateFileSystemEntries(Path.Combine(node.Data, "replicas"))));
+            Assert.All(cluster.Nodes, node => Assert.Equal(
+                Directory.GetDirectories(node.FolderOf(null), ".run-*"),
+                Directory.GetFileSystemEntries(node.FolderOf(null))));
         });
     }
 
