@@ -1,6 +1,4 @@
-using Ublk.Common;
 using Ublk.Frontend.Targets;
-using Ublk.Replication.Checksums;
 using Ublk.Replication.Store;
 using Ublk.Uring;
 using Ublk.Wire.Blocks;
@@ -100,14 +98,6 @@ internal sealed class LocalBacking
 
     private static BlockImage OpenImage(LocalOptions options)
     {
-        // First, because the scan takes the image's lock itself.
-        if (options is { ReadOnly: true, TakenOverId: null } && File.Exists(options.Image) &&
-            ChecksumScan.FlawOf(options.Image) is { } flaw)
-        {
-            throw new CommandException(ExitCode.BadImage, $"{options.Image} is a replica that {flaw}",
-                "choose another replica; to take this one as it is, serve a copy of only its image");
-        }
-
         try
         {
             return BlockImage.Open(options.Image, options.ReadOnly, options.Direct);

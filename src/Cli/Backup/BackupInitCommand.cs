@@ -99,6 +99,19 @@ internal sealed class BackupInitCommand
             "use a file server, a separate disk or S3");
     }
 
+    // Otherwise the backups would go to the disk below, which may be the one that they are to outlast.
+    private static void RequireMounted(IObjectStore store)
+    {
+        string? at = store is DirectoryStore ? store.Address : null;
+        for (; at is not (null or "/"); at = Path.GetDirectoryName(at))
+        {
+            RefuseIf(
+                BootTable.Fstab.LineOf(1, at) is not null && MountInfo.Of(MountInfo.NearestTo(at))?.Id ==
+                    MountInfo.Of(MountInfo.NearestTo(Path.GetDirectoryName(at)!))?.Id,
+                $"{at} is in {BootTable.Fstab.FilePath}, but is not mounted", "mount it first");
+        }
+    }
+
     private static int Answer(
         RepositorySession session, bool isNew, IObjectStore store, RepositoryConfig config,
         params string[] advice) => session.Output.Answer(
@@ -146,6 +159,7 @@ internal sealed class BackupInitCommand
         }
 
         RequireOutsideVolumes(store);
+        RequireMounted(store);
         RefuseIf(store is S3Store && naming is null && !session.Value(_noEncryption),
             $"without a key, whoever can read {store.Address} would have the data of your volumes",
             "add --key-file FILE and --naming-key-file FILE, or accept that with --no-encryption");

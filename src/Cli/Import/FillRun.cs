@@ -81,7 +81,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
             request = request with
             {
                 HasHashedSerial = BackedUpSettings.HasHashedSerial(original, Name) ? true : null,
-                WasEncrypted = !source.SkipsSettings && BackedUpSettings.WasEncrypted(original) ? true : null,
+                WasEncrypted = BackedUpSettings.WasEncrypted(original) ? true : null,
             };
         }
 

@@ -1,6 +1,6 @@
 using Ublk.Common;
 using Ublk.Local;
-using Ublk.Replication.Checksums;
+using Ublk.Node.Hosting;
 using Ublk.Replication.Snapshots;
 using Ublk.Uring;
 
@@ -53,7 +53,8 @@ internal static class ImageFiles
             return await QemuImage.OpenAsync(path, format, mayFollow, time, cancellationToken);
         }
 
-        RequireWholeIfReplica(path);
+        // The new volume would give fresh checksums to whatever it is filled with.
+        LoneImage.RequireWhole(path);
         return new RawImage(path);
     }
 
@@ -61,16 +62,6 @@ internal static class ImageFiles
     public static CommandException NamesOthers(string path, string others) => new(ExitCode.BadImage,
         $"{path} takes data from other files: {others}. If you trust it to name the right ones, add " +
         FollowOption);
-
-    // The new volume would give fresh checksums to whatever it is filled with.
-    private static void RequireWholeIfReplica(string path)
-    {
-        if (ChecksumScan.FlawOf(path) is { } problem)
-        {
-            throw new CommandException(ExitCode.BadImage, $"{path} is a replica that {problem}",
-                "choose another replica; to take this one as it is, import a copy of only its image");
-        }
-    }
 
     // Behind a directory that this user may not enter, opening it gives the better message.
     private static bool IsHidden(string path)

@@ -2,6 +2,7 @@ using Microsoft.Win32.SafeHandles;
 using Ublk.Cli.Snapshot;
 using Ublk.Common;
 using Ublk.Node.Disks;
+using Ublk.Node.Hosting;
 using Ublk.Replication.Snapshots;
 using Ublk.Uring;
 
@@ -22,7 +23,9 @@ internal sealed class RawImage : IFrozenImage
         _writes = SignOfWrites();
 
         // A partition table counts in the sectors of its disk.
-        if (_image.IsBlockDevice && BlockDevices.SectorBytesOf(path) == ImagePieces.PageBytes)
+        int? sectorBytes = LoneImage.SuperblockOf(path)?.LogicalBlockBytes;
+        sectorBytes ??= _image.IsBlockDevice ? BlockDevices.SectorBytesOf(path) : null;
+        if (sectorBytes == ImagePieces.PageBytes)
         {
             BlockBytes = ImagePieces.PageBytes;
         }

@@ -96,7 +96,11 @@ internal static class ExportCommand
         command.Validators.Add(CheckNames);
         command.Validators.Add(CheckMirror);
         command.Run((parse, output) =>
-            new LocalExport(output, new RunDirectory(), TimeProvider.System).RunAsync(Read(parse)));
+        {
+            LocalExportOptions options = Read(parse);
+            LocalCommands.RequireWhole(options.Exports.Select(export => export.Served));
+            return new LocalExport(output, new RunDirectory(), TimeProvider.System).RunAsync(options);
+        });
         return command;
     }
 

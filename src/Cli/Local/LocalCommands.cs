@@ -3,6 +3,7 @@ using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.Frontend.Ublk;
 using Ublk.Local;
+using Ublk.Node.Hosting;
 
 namespace Ublk.Cli.Local;
 
@@ -56,6 +57,16 @@ internal static class LocalCommands
         return local;
     }
 
+    /// <summary>Refuses a replica that would be served alone, but is not whole.</summary>
+    public static void RequireWhole(IEnumerable<LocalOptions> wanted)
+    {
+        foreach (LocalOptions one in wanted.Where(
+            one => one is { Target: LocalTargetKind.Image, ReadOnly: true }))
+        {
+            LoneImage.RequireWhole(one.Image);
+        }
+    }
+
     private static Verb Attach()
     {
         var options = new AttachOptions();
@@ -88,6 +99,11 @@ internal static class LocalCommands
             bool mayTakeOver = parse.GetValue(takeOver);
             List<LocalDeviceRequest> orders = [.. wanted.Select(local => new LocalDeviceRequest(
                 local, operations.OrphanOf(local, mayTakeOver)))];
+            if (!mayTakeOver && Environment.GetEnvironmentVariable(LocalForeground.ReportVariable) is null)
+            {
+                RequireWhole(wanted);
+            }
+
             return await new LocalForeground(output, driver, run, s_time).RunAsync(orders);
         });
         return command;
@@ -150,7 +166,13 @@ internal static class LocalCommands
         ParseResult parse, Output output, IReadOnlyList<LocalOptions> wanted, bool mayTakeOver)
     {
         var run = new RunDirectory();
-        Task<int> InBackgroundAsync() => LocalBackground.StartAsync(output, run, WithoutBackground(), s_time);
+        Task<int> InBackgroundAsync()
+        {
+            // Here, because the child has little time to start.
+            RequireWhole(mayTakeOver ? [] : wanted);
+            return LocalBackground.StartAsync(output, run, WithoutBackground(), s_time);
+        }
+
         if (!parse.GetValue(Idempotency.IfNotExists))
         {
             return await InBackgroundAsync();

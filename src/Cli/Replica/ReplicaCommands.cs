@@ -5,8 +5,6 @@ using System.Text.Json;
 using Ublk.Cli.Help;
 using Ublk.Cli.Local;
 using Ublk.Common;
-using Ublk.ControlPlane.Identity;
-using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Targets;
 using Ublk.Local;
 using Ublk.Node.Hosting;
@@ -55,7 +53,10 @@ internal static class ReplicaCommands
         {
             string image = parse.GetValue(s_image)!;
             var report = ReplicaReport.Of(image, Read(image));
-            report = report with { VolumeName = NameOf(report, parse.GetValue(data)) };
+
+            // A replica's files have only the ID, because a volume can be renamed while a node is away.
+            string? name = LoneImage.VolumeOf(report.Image, report.Volume, parse.GetValue(data))?.Name;
+            report = report with { VolumeName = name };
             if (output.IsJson)
             {
                 output.Text(JsonSerializer.Serialize(report, ReportJson.Default.ReplicaReport));
@@ -68,16 +69,6 @@ internal static class ReplicaCommands
             return Task.FromResult((int)ExitCode.Success);
         });
         return command;
-    }
-
-    // A replica's files have only the ID, because a volume can be renamed while a node is away.
-    private static string? NameOf(ReplicaReport replica, string? data)
-    {
-        string[] roots = data is not null ? [data]
-            : [Path.GetFullPath(Path.Join(replica.Image, "../..")), NodeSettings.UsualData];
-        return roots.Select(root => new MetadataFiles(NodeDirectory.MetadataPathIn(root)))
-            .Select(files => files.ReadViewIfSound()?.State.VolumeWithId(replica.Volume)?.Name)
-            .FirstOrDefault(name => name is not null);
     }
 
     private static Verb Check()

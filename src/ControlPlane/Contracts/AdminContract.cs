@@ -106,7 +106,7 @@ internal sealed record VolumeRequest : PolicySettings
     /// </summary>
     public bool? AllowsDegraded { get; init; }
 
-    /// <summary>True if its data comes from encrypted disks; only a class then admits plain ones.</summary>
+    /// <summary>True if its data comes from encrypted disks, which only a plain class may leave.</summary>
     public bool? WasEncrypted { get; init; }
 
     /// <summary>True to get the hashed serial number, as the volume that it restores had.</summary>

@@ -191,13 +191,13 @@ internal sealed partial class ClusterMetadata
         _logger.PartBegun();
     }
 
-    // The revision is not raised as in a recovery: a copy from before the cluster had three voters would then
-    // outrank their state.
+    // The revision does not leap as in a recovery: a copy from before the cluster had three voters would then
+    // outrank their state. An empty skip still latches the volumes.
     private async Task StopOldWorkAsync(RaftLog log, ClusterLog machine, CancellationToken cancellationToken)
     {
         try
         {
-            await ClusterRecovery.StopWorkAsync(log, machine, _time, cancellationToken);
+            await ClusterRecovery.StopWorkAsync(log, machine, leap: 0, _time, cancellationToken);
             _options.OnLoss?.Invoke($"{_files.LogPath} is a copy, or has lost its last entries");
         }
         catch

@@ -99,8 +99,7 @@ internal static class ClusterRecovery
         RaftLog log = await RaftLog.StartAsync(Alone(files.LogPath, self, time), machine, cancellationToken);
         await using (log)
         {
-            await SkipAsync(log, machine, time, cancellationToken);
-            await StopWorkAsync(log, machine, time, cancellationToken);
+            await StopWorkAsync(log, machine, SkipRevisions.Farthest, time, cancellationToken);
         }
 
         RaftStamp.Renew(files.LogPath);
@@ -134,18 +133,18 @@ internal static class ClusterRecovery
         };
         await using (RaftLog log = await RaftLog.StartAsync(options, machine, cancellationToken))
         {
-            await SkipAsync(log, machine, time, cancellationToken);
+            await SkipAsync(log, machine, SkipRevisions.Farthest, time, cancellationToken);
         }
 
         files.BeginRecovery();
         files.AdoptNewLog();
     }
 
-    /// <summary>Commits <see cref="StopsOf"/> in the log of an only voter that has just started.</summary>
+    /// <summary>Skips revisions in the log of an only voter, and stops all work.</summary>
     public static async Task StopWorkAsync(
-        RaftLog log, ClusterLog machine, TimeProvider time, CancellationToken cancellationToken)
+        RaftLog log, ClusterLog machine, ulong leap, TimeProvider time, CancellationToken cancellationToken)
     {
-        await AwaitLeadAsync(log, time, cancellationToken);
+        await SkipAsync(log, machine, leap, time, cancellationToken);
         foreach (ClusterCommand stop in StopsOf(machine.State))
         {
             _ = await log.ProposeAsync(
@@ -159,8 +158,8 @@ internal static class ClusterRecovery
         Directory = path, Self = self, Listen = new IPEndPoint(IPAddress.Loopback, 0), Time = time,
     };
 
-    private static async Task AwaitLeadAsync(
-        RaftLog log, TimeProvider time, CancellationToken cancellationToken)
+    private static async Task SkipAsync(
+        RaftLog log, ClusterLog machine, ulong leap, TimeProvider time, CancellationToken cancellationToken)
     {
         bool hasEnded = await Polling.UntilAsync(
             () => log.IsLeader || log.Faulted.IsCompleted, s_leaderPause, s_leaderLimit, time,
@@ -174,13 +173,7 @@ internal static class ClusterRecovery
 
         // Once this node leads, the whole log gets applied.
         await log.BarrierAsync(cancellationToken);
-    }
-
-    private static async Task SkipAsync(
-        RaftLog log, ClusterLog machine, TimeProvider time, CancellationToken cancellationToken)
-    {
-        await AwaitLeadAsync(log, time, cancellationToken);
-        ulong above = machine.State.Revision + SkipRevisions.Farthest;
+        ulong above = machine.State.Revision + leap;
         byte[] skip = CommandLevels.At(machine.State.Level, new SkipRevisions(above)).Encode();
         _ = await log.ProposeAsync(skip, cancellationToken);
         if (machine.State.Cluster.Length > 0 && machine.State.Revision <= above)

@@ -57,17 +57,16 @@ internal sealed class DiskChoice(
         }
 
         // The nodes that do not answer may be the encrypted ones.
-        return encrypted > 0 && encrypted + silent > plain;
+        return !IsPlainClass(diskClass) && encrypted > 0 && encrypted + silent > plain;
     }
 
     /// <summary>Whether new replicas of a volume need encrypted disks.</summary>
     public static bool StaysEncrypted(IReadOnlyList<NodeCapacity> rooms, VolumeRecord volume) =>
-        IsEncrypted(rooms, volume) && !IsPlainClass(rooms, volume.Policies.Class);
+        IsEncrypted(rooms, volume) && !IsPlainClass(volume.Policies.Class);
 
-    /// <summary>Whether a class has no encrypted disk, which is the operator's choice against them.</summary>
-    public static bool IsPlainClass(IReadOnlyList<NodeCapacity> rooms, string? diskClass) =>
-        diskClass is not null &&
-        !rooms.Any(room => room.IsEncrypted == true && DiskRecord.Suits(room.Class, diskClass));
+    /// <summary>Whether a class is a choice against encryption. Others may be plain by oversight.</summary>
+    public static bool IsPlainClass(string? diskClass) =>
+        diskClass?.StartsWith("plain", StringComparison.Ordinal) == true;
 
     /// <summary>Whether a replica lies on a disk that is not of its volume's class.</summary>
     public static bool HasWrongClass(ClusterState state, VolumeRecord volume, ReplicaRecord replica) =>
@@ -136,7 +135,7 @@ internal sealed class DiskChoice(
         {
             return disks[0] with
             {
-                Refusal = "has no encrypted disk, which the volume needs unless its class is plain",
+                Refusal = "has no encrypted disk, which the volume needs unless its class is 'plain'",
             };
         }
 

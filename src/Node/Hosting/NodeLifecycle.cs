@@ -43,6 +43,7 @@ internal sealed class NodeLifecycle(
     {
         if (directory.Identity is not null)
         {
+            UdevRules.Install();
             _runtime = await RunningNode.StartAsync(directory, settings, context);
             context.Audit.Open(directory.Identity.Name, _runtime.Services.Nonce);
             _ = _started.TrySetResult();

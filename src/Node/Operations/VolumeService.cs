@@ -295,7 +295,7 @@ internal sealed class VolumeService(
             DiskChoice.IsEncryptionUsual(observed.State, disks, diskClass, request.Nodes);
         return new(observed.State, disks, request.SizeBytes, diskClass)
         {
-            NeedsEncryption = isUsual || (wasEncrypted && !DiskChoice.IsPlainClass(disks, diskClass)),
+            NeedsEncryption = isUsual || (wasEncrypted && !DiskChoice.IsPlainClass(diskClass)),
         };
     }
 

@@ -28,9 +28,8 @@ public sealed record ChecksumReport
 public static class ChecksumScan
 {
     /// <summary>Why an image does not hold its volume alone; null if it does, or is no replica.</summary>
-    public static string? FlawOf(string path)
+    public static string? FlawOf(string image)
     {
-        string image = File.ResolveLinkTarget(path, returnFinalTarget: true)?.FullName ?? path;
         if (!File.Exists(ReplicaFormat.MetadataPath(image)))
         {
             return null;

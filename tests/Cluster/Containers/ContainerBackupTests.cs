@@ -82,5 +82,18 @@ public sealed class ContainerBackupTests
         (await alpha.AskAsync("node", "init", "--address", alpha.Address)).Refused(Usage, Lost);
     });
 
+    [Fact]
+    public Task TheHostGetsThePackagesRulesForUdev() => TestHost.RunAsync(1, async (host, cluster) =>
+    {
+        TestNode alpha = cluster.Alpha;
+        string folder = Directory.CreateDirectory($"{alpha.Log}.rules").FullName;
+        await alpha.TerminateAsync();
+        alpha.Program = OfOurImage(host.Container(alpha, "next", $"{folder}:/run/udev/rules.d"));
+        await alpha.StartAsync();
+        Assert.Equal(
+            await File.ReadAllTextAsync($"{Checkout.Root}/deploy/udev/60-qublk.rules"),
+            await File.ReadAllTextAsync($"{folder}/60-qublk.rules"));
+    });
+
     private static string[] OfOurImage(string[] container) => ["env", "QUBLK_CONTAINER=1", .. container];
 }

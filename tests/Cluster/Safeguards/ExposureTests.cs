@@ -191,6 +191,11 @@ public sealed class ExposureTests
             await alpha.DoAsync("backup", "init", repo, "--no-encryption");
             await alpha.DoAsync("backup", "run", repo, "db");
             Assert.Contains("no encrypted disk", (await alpha.TypeAsync($"{restore} --node gamma")).Error);
+            Assert.Contains(
+                "no encrypted disk", (await alpha.TypeAsync($"{restore} --node gamma --no-settings")).Error);
+            await cluster.Gamma.DoAsync("disk", "add", cluster.Gamma.Data, "--class", "fast");
+            Assert.Contains(
+                "no encrypted disk", (await alpha.TypeAsync($"{restore} --node gamma --class fast")).Error);
 
             // Nobody can ask a dead node what its disk was.
             await cluster.Beta.KillAsync();
@@ -198,7 +203,7 @@ public sealed class ExposureTests
                 "no encrypted disk", (await alpha.TypeAsync("volume replace-replica db 2")).Error);
             Assert.Empty(Directory.GetFiles(cluster.Gamma.FolderOf(null), "*.img"));
 
-            // A class of plain disks is a choice.
+            // Only that name is a choice.
             await cluster.Gamma.DoAsync("disk", "add", cluster.Gamma.Data, "--class", "plain");
             (await alpha.TypeAsync("volume create copy --from db@one --node gamma --class plain")).Done();
             (await alpha.TypeAsync($"{restore} --node gamma --class plain")).Done();

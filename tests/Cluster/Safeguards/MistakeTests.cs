@@ -1,7 +1,9 @@
 using System.Text.Json;
 using Ublk.Tests.Cluster.Backups;
 using Ublk.Tests.Cluster.Exports;
+using Ublk.Tests.Cluster.Findings;
 using Ublk.Tests.Cluster.Monitoring;
+using Ublk.Tests.Cluster.Standbys;
 using Xunit;
 using static Ublk.Tests.Cluster.Safeguards.Trials;
 using static Ublk.Tests.Cluster.Snapshots.AdminRequests;
@@ -98,6 +100,26 @@ public sealed class MistakeTests
         Assert.Null(await alpha.VolumeAsync("rotten"));
         (await bench.ShellAsync(alpha, "\"$@\" local export link --nbd ./socket --read-only"))
             .Refused(BadImage, "is a replica that has corrupt blocks");
+    });
+
+    [Fact]
+    public Task AStandbysReplicaIsNotImported() => SmallSites.RunAsync(async (a, b) =>
+    {
+        await a.CreateAsync("db");
+        (await b.FollowAsync(a, "db", "--wait")).Done();
+        await b.TerminateAsync();
+        string image = Directory.GetFiles(b.FolderOf(null), "*.img").Single();
+        (await a.AskAsync("volume", "create", "copy", "--from-image", image, "--format", "raw"))
+            .Refused(BadImage, "belongs to a standby");
+    });
+
+    [Fact]
+    public Task NoRepositoryIsMadeInAnEmptyMountPoint() => RunAsync(async (alpha, bench) =>
+    {
+        const string Init = "LIBMOUNT_FSTAB=fstab \"$@\" backup init share/backups";
+        (await bench.ShellAsync(alpha, $"mkdir share; echo \"server:/ $PWD/share nfs rw\" >fstab; {Init}"))
+            .Refused(2, "is not mounted");
+        Assert.Empty(Directory.GetFileSystemEntries(bench.PathOf("share")));
     });
 
     [Fact]

@@ -124,6 +124,7 @@ containers:
       - {name: disk-file, mountPath: /var/lib/qublk-disks}
       {{- end }}
       - {name: dev, mountPath: /dev}
+      - {name: udev-rules, mountPath: /run/udev/rules.d}
       - {name: modules, mountPath: /lib/modules, readOnly: true}
       {{- range $index, $path := $disks }}
       - {name: disk-{{ $index }}, mountPath: {{ quote $path }}}
@@ -139,6 +140,7 @@ volumes:
   - {name: disk-file, hostPath: {path: {{ $file.dir | default "/var/lib/qublk-disks" | quote }}, type: DirectoryOrCreate}}
   {{- end }}
   - {name: dev, hostPath: {path: /dev}}
+  - {name: udev-rules, hostPath: {path: /run/udev/rules.d, type: DirectoryOrCreate}}
   - {name: modules, hostPath: {path: {{ quote .Values.daemon.modulesDir }}}}
   {{- with (.Values.backup).secret }}
   # Without the restore key. It is optional, because a missing Secret must not stop the volumes.
