@@ -105,8 +105,9 @@ internal sealed class BackupInitCommand
         string? at = store is DirectoryStore ? store.Address : null;
         for (; at is not (null or "/"); at = Path.GetDirectoryName(at))
         {
+            bool isListed = (BootTable.Fstab.LineOf(1, at) ?? BootTable.Fstab.LineOf(1, $"{at}/")) != null;
             RefuseIf(
-                BootTable.Fstab.LineOf(1, at) is not null && MountInfo.Of(MountInfo.NearestTo(at))?.Id ==
+                isListed && MountInfo.Of(MountInfo.NearestTo(at))?.Id ==
                     MountInfo.Of(MountInfo.NearestTo(Path.GetDirectoryName(at)!))?.Id,
                 $"{at} is in {BootTable.Fstab.FilePath}, but is not mounted", "mount it first");
         }

@@ -54,7 +54,12 @@ internal static class ImageFiles
         }
 
         // The new volume would give fresh checksums to whatever it is filled with.
-        LoneImage.RequireWhole(path);
+        if (LoneImage.OpenSnapshot(path) is { } snapshot)
+        {
+            return snapshot;
+        }
+
+        await LoneImage.RequireWholeAsync(path);
         return new RawImage(path);
     }
 

@@ -95,11 +95,12 @@ internal static class ExportCommand
         AttachOptions.Range(s_processor, value => value is null or (>= 0 and < 1024), "0 to 1023");
         command.Validators.Add(CheckNames);
         command.Validators.Add(CheckMirror);
-        command.Run((parse, output) =>
+        command.Run(async (parse, output) =>
         {
             LocalExportOptions options = Read(parse);
-            LocalCommands.RequireWhole(options.Exports.Select(export => export.Served));
-            return new LocalExport(output, new RunDirectory(), TimeProvider.System).RunAsync(options);
+            await LocalCommands.RequireWholeAsync(
+                options.Exports.Select(export => export.Served), mayTakeOver: false);
+            return await new LocalExport(output, new RunDirectory(), TimeProvider.System).RunAsync(options);
         });
         return command;
     }

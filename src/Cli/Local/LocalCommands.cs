@@ -57,13 +57,19 @@ internal static class LocalCommands
         return local;
     }
 
-    /// <summary>Refuses a replica that would be served alone, but is not whole.</summary>
-    public static void RequireWhole(IEnumerable<LocalOptions> wanted)
+    /// <summary>Refuses a replica or a snapshot that would be served alone, but is not whole.</summary>
+    public static async Task RequireWholeAsync(IEnumerable<LocalOptions> wanted, bool mayTakeOver)
     {
         foreach (LocalOptions one in wanted.Where(
             one => one is { Target: LocalTargetKind.Image, ReadOnly: true }))
         {
-            LoneImage.RequireWhole(one.Image);
+            // A device that waits for its server has been checked.
+            using KernelUblkDriver? driver = mayTakeOver ? KernelUblkDriver.Open(s_time) : null;
+            if (driver is null ||
+                new LocalOperations(driver, new RunDirectory(), s_time).OrphanOf(one, mayTakeOver) is null)
+            {
+                await LoneImage.RequireWholeAsync(one.Image);
+            }
         }
     }
 
@@ -99,9 +105,9 @@ internal static class LocalCommands
             bool mayTakeOver = parse.GetValue(takeOver);
             List<LocalDeviceRequest> orders = [.. wanted.Select(local => new LocalDeviceRequest(
                 local, operations.OrphanOf(local, mayTakeOver)))];
-            if (!mayTakeOver && Environment.GetEnvironmentVariable(LocalForeground.ReportVariable) is null)
+            if (Environment.GetEnvironmentVariable(LocalForeground.ReportVariable) is null)
             {
-                RequireWhole(wanted);
+                await RequireWholeAsync(wanted, mayTakeOver);
             }
 
             return await new LocalForeground(output, driver, run, s_time).RunAsync(orders);
@@ -166,11 +172,11 @@ internal static class LocalCommands
         ParseResult parse, Output output, IReadOnlyList<LocalOptions> wanted, bool mayTakeOver)
     {
         var run = new RunDirectory();
-        Task<int> InBackgroundAsync()
+        async Task<int> InBackgroundAsync()
         {
             // Here, because the child has little time to start.
-            RequireWhole(mayTakeOver ? [] : wanted);
-            return LocalBackground.StartAsync(output, run, WithoutBackground(), s_time);
+            await RequireWholeAsync(wanted, mayTakeOver);
+            return await LocalBackground.StartAsync(output, run, WithoutBackground(), s_time);
         }
 
         if (!parse.GetValue(Idempotency.IfNotExists))

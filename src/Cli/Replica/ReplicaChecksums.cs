@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.Node.Hosting;
 using Ublk.Replication.Checksums;
 using Ublk.Replication.Store;
 
@@ -13,6 +14,12 @@ internal static class ReplicaChecksums
     /// <exception cref="ReplicaStoreException">It keeps no checksums, or they cannot be read.</exception>
     public static ReplicaVerdict Compared(ReplicaVerdict verdict, Output output)
     {
+        if (LoneImage.WorkIn(verdict.Image) is { } work)
+        {
+            throw new CommandException(ExitCode.BadImage, $"{verdict.Image} {work}",
+                $"to rescue its data, use a snapshot's image in {verdict.Image}.snap");
+        }
+
         bool isShown = !output.IsJson && !Console.IsErrorRedirected;
         long shown = -1;
         ChecksumReport report = ChecksumScan.Run(verdict.Image, SystemBoot.Of(verdict.Image), (done, all) =>

@@ -28,6 +28,7 @@ internal sealed class StandbyCreation(
             request.Sources ?? request.Volumes, (name, other) => MemberOf(name, SourceIn(offered, other)))];
         Array.ForEach(members, member => member.Source.RequireNoSuccessorBut(member.Old?.Id));
         VolumeRecord[] old = [.. members.Select(member => member.Old).OfType<VolumeRecord>()];
+        await RequireEncryptedAsync(members, ended);
         string[] writable = [.. old.Where(one => one.Role == SiteRole.Primary).Select(one => one.Id)];
 
         // From here on, an operator who stops waiting must not leave it half done.
@@ -91,6 +92,21 @@ internal sealed class StandbyCreation(
             Reason = Reasons.Exists,
         },
     };
+
+    // A new volume gets that check when its disks are chosen.
+    private async Task RequireEncryptedAsync(Member[] members, CancellationToken ended)
+    {
+        foreach (Member member in members.Where(one => one is { Source.IsEncrypted: true, Old: not null }))
+        {
+            if (!DiskChoice.IsPlainClass(member.Old!.Policies.Class) &&
+                !DiskChoice.IsEncrypted((await _cluster.ReadAsync(ended)).Rooms, member.Old))
+            {
+                throw new CommandException(ExitCode.Busy,
+                    $"the source is on encrypted disks, but volume {member.Name} is not",
+                    "encrypt its disks, or give it the class 'plain'");
+            }
+        }
+    }
 
     private async Task<StandbyRecord> BeginAsync(Member[] members, VolumeRecord[] old, SourceCluster source)
     {

@@ -207,6 +207,9 @@ public sealed class ExposureTests
             await cluster.Gamma.DoAsync("disk", "add", cluster.Gamma.Data, "--class", "plain");
             (await alpha.TypeAsync("volume create copy --from db@one --node gamma --class plain")).Done();
             (await alpha.TypeAsync($"{restore} --node gamma --class plain")).Done();
+            (await alpha.TypeAsync($"backup recover {repo} --suffix again --replicas 1 --class plain --yes"))
+                .Done();
+            Assert.Equal(["gamma"], TestCluster.HoldersOf(await cluster.ViewAsync("db-again")));
         });
     }
 
@@ -255,6 +258,26 @@ public sealed class ExposureTests
             Assert.Contains("no encrypted disk", (await b.Alpha.TypeAsync(create)).Error);
             await b.Alpha.DoAsync("disk", "add", b.Alpha.Data, "--class", "plain");
             (await b.Alpha.TypeAsync($"{create} --class plain --wait")).Done();
+        }));
+    }
+
+    [Fact]
+    public async Task TheWayBackDoesNotLeaveEncryptedDisks()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "mount namespaces need root");
+        static Task<TestCluster> SiteAsync(bool isEncrypted) => TestCluster.StartAsync(nodes: 1, set: node =>
+        {
+            node.Settings["remote"] = "on";
+            ShowDisk(node, isEncrypted);
+        });
+        await using TestCluster a = await SiteAsync(isEncrypted: false);
+        await using TestCluster b = await SiteAsync(isEncrypted: true);
+        await a.GuardAsync(() => b.GuardAsync(async () =>
+        {
+            await a.Alpha.DoAsync("volume", "create", "db", "--size", "1M");
+            (await b.Alpha.FollowAsync(a.Alpha, "db", "--wait")).Done();
+            await b.Alpha.DoAsync("standby", "promote", "db", "--yes");
+            (await a.Alpha.FollowAsync(b.Alpha, "db")).Refused(6, "the source is on encrypted disks");
         }));
     }
 

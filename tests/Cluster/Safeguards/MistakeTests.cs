@@ -1,4 +1,6 @@
 using System.Text.Json;
+using Ublk.ControlPlane.Client;
+using Ublk.ControlPlane.Contracts;
 using Ublk.Tests.Cluster.Backups;
 using Ublk.Tests.Cluster.Exports;
 using Ublk.Tests.Cluster.Findings;
@@ -105,12 +107,41 @@ public sealed class MistakeTests
     [Fact]
     public Task AStandbysReplicaIsNotImported() => SmallSites.RunAsync(async (a, b) =>
     {
-        await a.CreateAsync("db");
+        await a.ServeAsync("db");
+        byte[] bytes = await a.FillAsync("db", 8, seed: 1);
         (await b.FollowAsync(a, "db", "--wait")).Done();
         await b.TerminateAsync();
         string image = Directory.GetFiles(b.FolderOf(null), "*.img").Single();
         (await a.AskAsync("volume", "create", "copy", "--from-image", image, "--format", "raw"))
             .Refused(BadImage, "belongs to a standby");
+        (await a.AskAsync("replica", "check", image, "--checksums")).Refused(BadImage, "of its points");
+
+        // Its point is whole, until it rots.
+        string point = Directory.GetFiles($"{image}.snap", "*.img").Single();
+        await a.DoAsync("volume", "create", "copy", "--from-image", point, "--format", "raw");
+        AreSame(bytes, (await a.BytesAsync("copy"))[..bytes.Length]);
+        await ImageFile.RotAsync(point);
+        Assert.Contains("does not match its checksum",
+            (await a.AskAsync("volume", "create", "rotten", "--from-image", point, "--format", "raw")).Error);
+        Assert.Contains("does not match its checksum",
+            (await a.AskAsync("local", "export", point, "--nbd", $"{a.Log}.nbd", "--read-only")).Error);
+    });
+
+    [Fact]
+    public Task EverythingHasChangedSinceAnUnknownMark() => RunAsync(async (alpha, _) =>
+    {
+        using AdminClient client = alpha.Client();
+        async Task<ReadingView> OpenAsync(string volume)
+        {
+            await alpha.CreateAsync(volume);
+            return await client.CallAsync(
+                DataApi.OpenReading, new ReadingRequest { Volume = volume, Local = true }, default);
+        }
+
+        (ReadingView other, ReadingView db) = (await OpenAsync("other"), await OpenAsync("db"));
+        RangePage page = await client.CallAsync(DataApi.ReadingRanges.For(db.Id), new(other.Mark), default);
+        Assert.False(page.IsKnown);
+        Assert.Equal([0, db.SizeBytes], page.Ranges);
     });
 
     [Fact]

@@ -43,6 +43,11 @@ internal sealed class RecoverCommand
         Description = "The number of replicas of each volume (default: the original's)", HelpName = "N",
     };
 
+    private readonly Option<string?> _class = new("--class")
+    {
+        Description = "The class of each volume's disks (default: the original's)", HelpName = "NAME",
+    };
+
     private readonly Option<bool> _takeOver = new("--take-over")
     {
         Description = "The original cluster is gone for good: also set the backup schedules, and start the " +
@@ -61,8 +66,8 @@ internal sealed class RecoverCommand
                 "backup recover /mnt/backup db --suffix restored",
             ])
         {
-            _backups, _selector, _except, _suffix, _replicas, _takeOver, _plan, KeyFile, NamingKeyFile,
-            AdminVerb.Yes, Wait,
+            _backups, _selector, _except, _suffix, _replicas, _class, _takeOver, _plan, KeyFile,
+            NamingKeyFile, AdminVerb.Yes, Wait,
         }.AsksDaemon(),
         "the volumes that are restored stay; to go on, repeat the command", RunAsync);
 
@@ -198,7 +203,11 @@ internal sealed class RecoverCommand
             RunAsync = async () =>
             {
                 using var wait = new CommandWait(session);
-                var wanted = new VolumeSpec { Name = name, Replicas = session.Value(_replicas) };
+                var wanted = new VolumeSpec
+                {
+                    Name = name, Replicas = session.Value(_replicas),
+                    Settings = new() { Class = session.Value(_class) },
+                };
                 _ = await new FillRun(session, wait, wanted, source).CreateAsync();
             },
         };

@@ -196,8 +196,13 @@ internal sealed partial class SnapshotStore
         {
             (string? since, long fromBytes) = request.Request;
             var page = RangePage.Of(await lease.RangesAsync(since).WaitAsync(ended), fromBytes);
-            return !page.IsKnown && lease.Cut?.HasLost(SnapshotRules.Mark(since!)) == true
-                ? page with { IsLost = true } : page;
+
+            // A client that overlooks the flag must not take an unknown mark for "nothing has changed".
+            return page.IsKnown ? page : page with
+            {
+                Ranges = fromBytes == 0 ? [0, lease.Image.SizeBytes] : [],
+                IsLost = lease.Cut?.HasLost(SnapshotRules.Mark(since!)) == true ? true : null,
+            };
         });
 
     private Task<bool> SaveAsync(string id, CancellationToken ended) => UseAsync(id, async lease =>
