@@ -214,44 +214,43 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
     /// </summary>
     /// <param name="mayTakeOver">Whether --take-over was given.</param>
     /// <exception cref="CommandException">
-    /// One of the images belongs to a mirror that waits for a server. The mirror's pending requests would
-    /// overwrite data written to the image in the meantime.
+    /// One of the images belongs to a device that waits for a server. Its pending requests would overwrite
+    /// data written to the image in the meantime.
     /// </exception>
     public int? OrphanOf(LocalOptions wanted, bool mayTakeOver)
     {
+        HashSet<string> files = [.. FilesOf(wanted)];
         foreach (int id in Orphans())
         {
-            LocalOptions? known = TryRead(id)?.Options;
-            if (known is not { Target: LocalTargetKind.Mirror })
+            if (TryRead(id)?.Options is not { } known || !files.Overlaps(FilesOf(known)))
             {
-                if (mayTakeOver && wanted.Target == LocalTargetKind.Image && known?.Image == wanted.Image)
-                {
-                    return id;
-                }
-
                 continue;
             }
 
-            bool isSame = known.Images.ToHashSet(StringComparer.Ordinal).SetEquals(wanted.Images);
-            if (isSame && mayTakeOver)
+            if (mayTakeOver && known.Target == wanted.Target && files.SetEquals(FilesOf(known)))
             {
                 return id;
             }
 
-            string? shared = known.Images.FirstOrDefault(
-                image => image == wanted.Image || wanted.Images.Contains(image, StringComparer.Ordinal));
-            if (shared is not null)
-            {
-                throw new CommandException(ExitCode.Busy,
-                    $"device {id} waits for the mirror that {shared} belongs to",
-                    $"remove it with 'qublk local detach {id}', or take it over with " +
-                    $"'qublk local recover {id}' or: qublk local mirror " +
-                    $"--take-over {string.Join(' ', known.Images.Select(ShellWord.Quote))}");
-            }
+            bool isMirror = known.Target == LocalTargetKind.Mirror;
+            string shared = FilesOf(known).First(files.Contains);
+            string again = isMirror
+                ? $"mirror --take-over {string.Join(' ', known.Images.Select(ShellWord.Quote))}"
+                : $"attach --take-over {ShellWord.Quote(known.Image)}";
+            throw new CommandException(ExitCode.Busy,
+                isMirror ? $"device {id} waits for the mirror that {shared} belongs to"
+                    : $"device {id} waits for a server of {shared}",
+                $"remove it with 'qublk local detach {id}', or take it over with " +
+                $"'qublk local recover {id}' or: qublk local {again}");
         }
 
         return null;
     }
+
+    private static IEnumerable<string> FilesOf(LocalOptions options) =>
+        from image in options.Target == LocalTargetKind.Image ? [options.Image] : options.Images
+        select new FileInfo(image).LinkTarget is null ? image
+            : File.ResolveLinkTarget(image, returnFinalTarget: true)!.FullName;
 
     private LocalOptions OptionsFor(int deviceId, string[] images)
     {

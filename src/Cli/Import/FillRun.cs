@@ -287,7 +287,11 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
             await CopyAsync(_ => { });
         }
 
-        (image as RawImage)?.RequireUnchanged();
+        foreach (WriteWatch watch in (image as IWatchedImage)?.Watches ?? [])
+        {
+            watch.RequireUnchanged();
+        }
+
         return await session.Cluster.CallAsync(DataApi.EndFill.For(Name, id), session.Ended);
     }
 

@@ -18,6 +18,10 @@ internal sealed class ImageParts(JsonElement info, string path, string driver)
             .Select(name => name.GetRawText()),
     ];
 
+    /// <summary>The paths of the image and its parts, without the backing file.</summary>
+    public IEnumerable<string> Files => Extents.Select(extent => extent.GetProperty("filename").GetString())
+        .Append(Specific("data-file")?.GetString()).Append(path).OfType<string>();
+
     /// <summary>The backing file, and its format if the image names that; null for none.</summary>
     public (string Path, string? Driver)? Backing => Member(info, "full-backing-filename") is { } file
         ? (Path.GetFullPath(file.GetString()!), Member(info, "backing-filename-format")?.GetString()) : null;

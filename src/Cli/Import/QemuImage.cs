@@ -12,7 +12,7 @@ namespace Ublk.Cli.Import;
 /// An image that QEMU reads: qemu-img describes and checks it, and qemu-nbd of the same package serves it, so
 /// that no raw copy needs room. That server ends with its first connection, even if this process is killed.
 /// </summary>
-internal sealed class QemuImage : IFrozenImage
+internal sealed class QemuImage : IWatchedImage
 {
     private readonly string _path;
     private readonly Process _server;
@@ -49,6 +49,9 @@ internal sealed class QemuImage : IFrozenImage
 
     public ChangeMark Mark => default;
 
+    /// <summary>QEMU's lock does not keep other programs away.</summary>
+    public IReadOnlyList<WriteWatch> Watches { get; private init; } = [];
+
     /// <inheritdoc cref="ImageFiles.OpenAsync"/>
     public static async Task<QemuImage> OpenAsync(
         string path, string format, bool mayFollow, TimeProvider time, CancellationToken cancellationToken)
@@ -66,6 +69,7 @@ internal sealed class QemuImage : IFrozenImage
             throw ImageFiles.NamesOthers(path, string.Join(", ", others));
         }
 
+        List<WriteWatch> watches = [.. parts.Files.Where(File.Exists).Select(file => new WriteWatch(file))];
         await CheckAsync(path, format, cancellationToken);
         parts.RequireWhole();
         DirectoryInfo directory = Directory.CreateTempSubdirectory("qublk-");
@@ -73,7 +77,7 @@ internal sealed class QemuImage : IFrozenImage
         try
         {
             string socket = Path.Combine(directory.FullName, "image.nbd");
-            image = new QemuImage(path, format, socket);
+            image = new QemuImage(path, format, socket) { Watches = watches };
             await image.ConnectAsync(socket, time, cancellationToken);
 
             // Only now: the server's lock keeps QEMU's writers away.
@@ -82,8 +86,9 @@ internal sealed class QemuImage : IFrozenImage
             // The server has opened the whole chain, so it has no loop.
             if (parts.Backing is var (backing, driver) && Path.Exists(backing))
             {
-                await (await ImageFiles.OpenAsync(backing, driver, mayFollow, time, cancellationToken))
-                    .DisposeAsync();
+                await using IFrozenImage below =
+                    await ImageFiles.OpenAsync(backing, driver, mayFollow, time, cancellationToken);
+                watches.AddRange((below as IWatchedImage)?.Watches ?? []);
             }
 
             return image;

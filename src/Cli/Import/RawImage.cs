@@ -1,6 +1,5 @@
 using Microsoft.Win32.SafeHandles;
 using Ublk.Cli.Snapshot;
-using Ublk.Common;
 using Ublk.Node.Disks;
 using Ublk.Node.Hosting;
 using Ublk.Replication.Snapshots;
@@ -9,18 +8,17 @@ using Ublk.Uring;
 namespace Ublk.Cli.Import;
 
 /// <summary>A raw file or block device. Zeros complete its last sector.</summary>
-internal sealed class RawImage : IFrozenImage
+internal sealed class RawImage : IWatchedImage
 {
     private readonly BlockImage _image;
     private readonly SafeFileHandle _file;
-    private readonly string _writes;
 
     /// <summary>Opens it, with a lock that keeps qublk's servers away.</summary>
     public RawImage(string path)
     {
         _image = BlockImage.Open(path, readOnly: true, DirectMode.Off, isShared: true);
         _file = File.OpenHandle(path);
-        _writes = SignOfWrites();
+        Watches = [new(path)];
 
         // A partition table counts in the sectors of its disk.
         int? sectorBytes = LoneImage.SuperblockOf(path)?.LogicalBlockBytes;
@@ -37,15 +35,7 @@ internal sealed class RawImage : IFrozenImage
 
     public ChangeMark Mark => default;
 
-    /// <summary>Refuses an image that was written since it was opened: a copy mixes moments.</summary>
-    public void RequireUnchanged()
-    {
-        if (SignOfWrites() != _writes)
-        {
-            throw new CommandException(ExitCode.Busy,
-                $"{_image.Path} was written while it was copied", "stop what uses it, and try again");
-        }
-    }
+    public IReadOnlyList<WriteWatch> Watches { get; }
 
     public async ValueTask ReadAsync(
         long offsetBytes, Memory<byte> buffer, CancellationToken cancellationToken)
@@ -90,24 +80,5 @@ internal sealed class RawImage : IFrozenImage
         _file.Dispose();
         _image.Dispose();
         return ValueTask.CompletedTask;
-    }
-
-    // An exclusive opening keeps mounts away from a device, but not a guest. udev touches its node.
-    private string SignOfWrites()
-    {
-        const int WrittenSectors = 6, DiscardedSectors = 13;
-        if (!_image.IsBlockDevice)
-        {
-            return $"{File.GetLastWriteTimeUtc(_file).Ticks}";
-        }
-
-        // The kernel counts a write only when it has left the page cache.
-        RandomAccess.FlushToDisk(_file);
-        string device = $"/sys/dev/block/{PathStatus.BlockDeviceAt(_image.Path)}";
-        string[] counters =
-            File.ReadAllText($"{device}/stat").Split(' ', StringSplitOptions.RemoveEmptyEntries);
-        DateTime? fileWrittenAt =
-            BlockDevices.LoopFileOf(device) is { } file ? File.GetLastWriteTimeUtc(file) : null;
-        return $"{counters[WrittenSectors]} {counters[DiscardedSectors]} {fileWrittenAt?.Ticks}";
     }
 }

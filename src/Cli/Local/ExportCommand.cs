@@ -98,8 +98,9 @@ internal static class ExportCommand
         command.Run(async (parse, output) =>
         {
             LocalExportOptions options = Read(parse);
-            await LocalCommands.RequireWholeAsync(
-                options.Exports.Select(export => export.Served), mayTakeOver: false);
+            LocalOptions[] served = [.. options.Exports.Select(export => export.Served)];
+            Array.ForEach(served, LocalCommands.RequireNoWaitingDevice);
+            await LocalCommands.RequireWholeAsync(served, mayTakeOver: false);
             return await new LocalExport(output, new RunDirectory(), TimeProvider.System).RunAsync(options);
         });
         return command;

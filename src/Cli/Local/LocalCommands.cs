@@ -73,6 +73,20 @@ internal static class LocalCommands
         }
     }
 
+    /// <summary>Refuses the images of a device that waits for a server.</summary>
+    public static void RequireNoWaitingDevice(LocalOptions wanted)
+    {
+        try
+        {
+            using KernelUblkDriver driver = KernelUblkDriver.Open(s_time);
+            _ = new LocalOperations(driver, new RunDirectory(), s_time).OrphanOf(wanted, mayTakeOver: false);
+        }
+        catch (UblkException)
+        {
+            // This host has no ublk driver, or this user may not use it.
+        }
+    }
+
     private static Verb Attach()
     {
         var options = new AttachOptions();

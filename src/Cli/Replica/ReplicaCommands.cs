@@ -170,6 +170,11 @@ internal static class ReplicaCommands
                 throw new CommandException(ExitCode.Usage, "--import and --replacement exclude each other");
             }
 
+            if (parse.GetValue(import) && !parse.GetValue(Idempotency.IfNotExists))
+            {
+                LocalCommands.RequireNoWaitingDevice(new() { Image = Path.GetFullPath(image) });
+            }
+
             // A concurrent run may be creating the image, and needs its lock. FormatOnceAsync looks later.
             bool mayBeInMaking = parse.GetValue(Idempotency.IfNotExists) && !parse.GetValue(import);
             if (!mayBeInMaking && !parse.GetValue(replacement) && parse.GetValue(format) is null)

@@ -103,7 +103,8 @@ internal sealed class StandbyCreation(
             {
                 throw new CommandException(ExitCode.Busy,
                     $"the source is on encrypted disks, but volume {member.Name} is not",
-                    "encrypt its disks, or give it the class 'plain'");
+                    "encrypt its disks; or give them the class with 'qublk disk add PATH --class plain', " +
+                    $"and run: qublk volume set {member.Name} --class plain");
             }
         }
     }

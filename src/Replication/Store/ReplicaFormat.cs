@@ -97,6 +97,13 @@ public static class ReplicaFormat
                 $"{image} is the image of a replica, as {metadata} shows. The other replicas would not get " +
                 $"what is written to it; {remedy}");
         }
+
+        if (Path.GetExtension(Path.GetDirectoryName(Path.GetFullPath(real))) == ".snap" &&
+            File.Exists(Path.ChangeExtension(real, "versions")))
+        {
+            throw new BlockImageException(
+                BlockImageError.WrongType, $"{image} is a snapshot's copy, which a write damages; {remedy}");
+        }
     }
 
     /// <summary>Formats a replica.</summary>

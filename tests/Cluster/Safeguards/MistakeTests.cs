@@ -120,6 +120,7 @@ public sealed class MistakeTests
         string point = Directory.GetFiles($"{image}.snap", "*.img").Single();
         await a.DoAsync("volume", "create", "copy", "--from-image", point, "--format", "raw");
         AreSame(bytes, (await a.BytesAsync("copy"))[..bytes.Length]);
+        (await a.AskAsync("local", "export", point, "--nbd", $"{a.Log}.nbd")).Refused(BadImage, "snapshot's");
         await ImageFile.RotAsync(point);
         Assert.Contains("does not match its checksum",
             (await a.AskAsync("volume", "create", "rotten", "--from-image", point, "--format", "raw")).Error);
@@ -231,6 +232,18 @@ public sealed class MistakeTests
         (await bench.ShellAsync(alpha, Loop + Create)).Done();
         disk[0] = (byte)'x';
         await Workbench.AssertHoldsAsync(alpha, "vm", disk, disk.Length);
+    });
+
+    [Fact]
+    public Task NorDoesAVdiFileThatIsWrittenMeanwhile() => RunAsync(async (alpha, bench) =>
+    {
+        await File.WriteAllBytesAsync(bench.PathOf("disk.raw"), Workbench.Disk(8 * Mebibyte));
+        (await bench.ShellAsync(alpha, "qemu-img convert -O vdi disk.raw disk.vdi || exit; " +
+            "{ \"$@\" volume create vm --from-image disk.vdi; echo $? >code; } & " +
+            "until [ -s code ]; do printf x | dd of=disk.vdi bs=1M seek=1 conv=notrunc status=none; done; " +
+            "exit $(cat code)"))
+            .Refused(Busy, "was written while it was copied");
+        Assert.Null(await alpha.VolumeAsync("vm"));
     });
 
     [Fact]

@@ -99,6 +99,12 @@ wait "$server" || fail "ended with $?: $(cat /tmp/attach.log)"
 say 'a leftover of a dead process is removed'
 dev=$(attach "$image")
 kill -9 "$(field "$dev" pid)"
+export_is_refused() {
+    [[ $("$qublk" local export "$image" --nbd /tmp/no/socket 2>&1) == *'waits for a server'* ]]
+}
+within 20 export_is_refused
+expect_code 6 "$qublk" local attach "$image" --background
+says 'waits for a server'
 detach "$dev"
 [[ ! -e $dev ]] || fail 'the device is still there'
 

@@ -206,7 +206,7 @@ internal sealed class RecoverCommand
                 var wanted = new VolumeSpec
                 {
                     Name = name, Replicas = session.Value(_replicas),
-                    Settings = new() { Class = session.Value(_class) },
+                    Settings = new() { Class = session.Value(_class) is "any" ? "" : session.Value(_class) },
                 };
                 _ = await new FillRun(session, wait, wanted, source).CreateAsync();
             },
