@@ -234,14 +234,14 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
 
             bool isMirror = known.Target == LocalTargetKind.Mirror;
             string shared = FilesOf(known).First(files.Contains);
-            string again = isMirror
-                ? $"mirror --take-over {string.Join(' ', known.Images.Select(ShellWord.Quote))}"
-                : $"attach --take-over {ShellWord.Quote(known.Image)}";
+            string images = string.Join(' ', FilesOf(known).Select(ShellWord.Quote));
+            string again = isMirror ? $"qublk local mirror --take-over {images}"
+                : $"qublk local attach --take-over {images}";
             throw new CommandException(ExitCode.Busy,
                 isMirror ? $"device {id} waits for the mirror that {shared} belongs to"
                     : $"device {id} waits for a server of {shared}",
                 $"remove it with 'qublk local detach {id}', or take it over with " +
-                $"'qublk local recover {id}' or: qublk local {again}");
+                $"'qublk local recover {id}' or: {again}");
         }
 
         return null;

@@ -165,14 +165,9 @@ internal static class ReplicaCommands
         command.Run((parse, output) =>
         {
             string image = parse.GetValue(s_image)!;
-            if (parse.GetValue(import) && parse.GetValue(replacement))
+            if (parse.GetValue(import))
             {
-                throw new CommandException(ExitCode.Usage, "--import and --replacement exclude each other");
-            }
-
-            if (parse.GetValue(import) && !parse.GetValue(Idempotency.IfNotExists))
-            {
-                LocalCommands.RequireNoWaitingDevice(new() { Image = Path.GetFullPath(image) });
+                CheckImport(parse, image, parse.GetValue(replacement));
             }
 
             // A concurrent run may be creating the image, and needs its lock. FormatOnceAsync looks later.
@@ -199,6 +194,19 @@ internal static class ReplicaCommands
             });
         });
         return command;
+    }
+
+    private static void CheckImport(ParseResult parse, string image, bool isReplacement)
+    {
+        if (isReplacement)
+        {
+            throw new CommandException(ExitCode.Usage, "--import and --replacement exclude each other");
+        }
+
+        if (!parse.GetValue(Idempotency.IfNotExists))
+        {
+            LocalCommands.RequireNoWaitingDevice(new() { Image = Path.GetFullPath(image) });
+        }
     }
 
     private static async Task<int> FormatAsync(

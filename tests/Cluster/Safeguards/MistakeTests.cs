@@ -110,6 +110,7 @@ public sealed class MistakeTests
         await a.ServeAsync("db");
         byte[] bytes = await a.FillAsync("db", 8, seed: 1);
         (await b.FollowAsync(a, "db", "--wait")).Done();
+        await b.UntilPrintedAsync("snapshot list", "db@");
         await b.TerminateAsync();
         string image = Directory.GetFiles(b.FolderOf(null), "*.img").Single();
         (await a.AskAsync("volume", "create", "copy", "--from-image", image, "--format", "raw"))
