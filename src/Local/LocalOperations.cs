@@ -219,22 +219,23 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
     /// </exception>
     public int? OrphanOf(LocalOptions wanted, bool mayTakeOver)
     {
-        HashSet<string> files = [.. FilesOf(wanted)];
+        HashSet<string> files = [.. ImagesOf(wanted).Select(IdentityOf)];
         foreach (int id in Orphans())
         {
-            if (TryRead(id)?.Options is not { } known || !files.Overlaps(FilesOf(known)))
+            if (TryRead(id)?.Options is not { } known ||
+                ImagesOf(known).FirstOrDefault(one => files.Contains(IdentityOf(one))) is not { } shared)
             {
                 continue;
             }
 
-            if (mayTakeOver && known.Target == wanted.Target && files.SetEquals(FilesOf(known)))
+            if (mayTakeOver && known.Target == wanted.Target &&
+                files.SetEquals(ImagesOf(known).Select(IdentityOf)))
             {
                 return id;
             }
 
             bool isMirror = known.Target == LocalTargetKind.Mirror;
-            string shared = FilesOf(known).First(files.Contains);
-            string images = string.Join(' ', FilesOf(known).Select(ShellWord.Quote));
+            string images = string.Join(' ', ImagesOf(known).Select(ShellWord.Quote));
             string again = isMirror ? $"qublk local mirror --take-over {images}"
                 : $"qublk local attach --take-over {images}";
             throw new CommandException(ExitCode.Busy,
@@ -247,10 +248,12 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
         return null;
     }
 
-    private static IEnumerable<string> FilesOf(LocalOptions options) =>
-        from image in options.Target == LocalTargetKind.Image ? [options.Image] : options.Images
-        select new FileInfo(image).LinkTarget is null ? image
-            : File.ResolveLinkTarget(image, returnFinalTarget: true)!.FullName;
+    private static IReadOnlyList<string> ImagesOf(LocalOptions options) =>
+        options.Target == LocalTargetKind.Image ? [options.Image] : options.Images;
+
+    // Links and bind mounts give a file other paths.
+    private static string IdentityOf(string image) => PathStatus.BlockDeviceAt(image) ??
+        (FileFacts.At(image) is { } facts ? $"{PathStatus.DeviceOf(image)} {facts.Identity}" : image);
 
     private LocalOptions OptionsFor(int deviceId, string[] images)
     {

@@ -136,7 +136,7 @@ public sealed class LocalVolumeFiles : IDisposable
             }
         }
 
-        return OlderReplica.RefusalOf(files);
+        return RefusalOfImport(files, place) ?? OlderReplica.RefusalOf(files);
     }
 
     /// <summary>
@@ -303,6 +303,23 @@ public sealed class LocalVolumeFiles : IDisposable
         }
 
         return files;
+    }
+
+    // All imports make the same claim, which any replica that was served outranks.
+    private string? RefusalOfImport(ReplicaFiles files, int place)
+    {
+        static bool HasData(MetadataState state) =>
+            state.History.Last.Epoch > 0 && state.Missing.Count < state.Versions.Regions;
+
+        if (files.Opened.State is not { Promise.Epoch: 0, Configuration: null } own || !HasData(own) ||
+            _files.Where((_, at) => at != place).OfType<ReplicaFiles>()
+                .FirstOrDefault(one => HasData(one.Opened.State)) is not { } other)
+        {
+            return null;
+        }
+
+        return $"{files.Path} was imported, but {other.Path} has data too, and only one can stay. Format " +
+            "each replica whose data is to go: qublk replica format --replacement --overwrite IMAGE";
     }
 
     private bool HasQuorumWithData() =>

@@ -183,6 +183,30 @@ public sealed class MirrorTargetTests
         volume.AssertIdentical();
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void AnImportIsRefusedBesideOtherData(bool wasServed)
+    {
+        using var volume = new LocalVolume();
+        if (wasServed)
+        {
+            volume.Start();
+            volume.Work(new Random(7), 20);
+            volume.Stop();
+        }
+        else
+        {
+            volume.Format(0, ImageContent.Imported);
+        }
+
+        new Random(6).NextBytes(volume.Model);
+        File.WriteAllBytes(volume.Images[2], volume.Model);
+        volume.Format(2, ImageContent.Imported);
+        Assert.Contains("was imported", Assert.Throws<ReplicaStoreException>(() => volume.Start()).Message);
+        Assert.Equal(volume.Model, File.ReadAllBytes(volume.Images[2]));
+    }
+
     [Fact]
     public void AnEpochThatIsTooLowIsFollowedByAHigherOne()
     {
