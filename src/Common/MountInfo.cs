@@ -23,7 +23,7 @@ internal sealed partial record MountInfo(
     public string Pool => Type == "zfs" ? $"zfs {Source.Split('/')[0]}" : Device;
 
     /// <summary>Whether a reboot erases it.</summary>
-    public bool IsInMemory => Type is "tmpfs" or "ramfs" or "rootfs";
+    public bool IsInMemory => Type is "tmpfs" or "devtmpfs" or "ramfs" or "rootfs";
 
     // File.ReadLines would also split at a carriage return, which the kernel does not escape.
     public static IEnumerable<MountInfo> All(string process = "/proc/self") =>

@@ -30,6 +30,7 @@ internal sealed class ExportServer
     private readonly List<LocalBacking> _backings = [];
     private PayloadPool? _pool;
     private NbdService? _nbd;
+    private LocalGuests? _guests;
 
     private ExportServer(LoopThread thread) => _thread = thread;
 
@@ -64,9 +65,15 @@ internal sealed class ExportServer
     /// <param name="limit">Longest wait for clients.</param>
     public async Task StopAsync(TimeSpan limit)
     {
+        if (_backings is [{ Mirror.Target.HasLostWrites: true }])
+        {
+            _guests?.Fence();
+        }
+
         if (_nbd is not null)
         {
             await _nbd.StopAsync(limit);
+            _guests?.End();
         }
 
         foreach (LocalBacking backing in _backings)
@@ -98,7 +105,11 @@ internal sealed class ExportServer
             exports.Add(new NbdExport(name, served.Subject, backing.Target, NbdService.TargetRequests));
         }
 
-        _nbd = await NbdService.BindAsync(loop, _backings[0].Pool, exports, options.Offer, number: 1, time);
+        var guests = new LocalGuests(run, options.Offer.Address.SocketPath);
+        _nbd = await NbdService.BindAsync(
+            loop, _backings[0].Pool, exports, options.Offer, number: 1, time, gate: guests.Gate);
+        _guests = guests;
+        guests.Begin(options.Exports);
         _nbd.Open();
         _backings[0].Mirror?.StartScrubs(Address.ToString(), leaveWord: null);
     }

@@ -219,23 +219,24 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
     /// </exception>
     public int? OrphanOf(LocalOptions wanted, bool mayTakeOver)
     {
-        HashSet<string> files = [.. ImagesOf(wanted).Select(IdentityOf)];
+        HashSet<string> files = [.. wanted.Files.Select(LocalOptions.IdentityOf)];
         foreach (int id in Orphans())
         {
             if (TryRead(id)?.Options is not { } known ||
-                ImagesOf(known).FirstOrDefault(one => files.Contains(IdentityOf(one))) is not { } shared)
+                known.Files.FirstOrDefault(one => files.Contains(LocalOptions.IdentityOf(one)))
+                    is not { } shared)
             {
                 continue;
             }
 
             if (mayTakeOver && known.Target == wanted.Target &&
-                files.SetEquals(ImagesOf(known).Select(IdentityOf)))
+                files.SetEquals(known.Files.Select(LocalOptions.IdentityOf)))
             {
                 return id;
             }
 
             bool isMirror = known.Target == LocalTargetKind.Mirror;
-            string images = string.Join(' ', ImagesOf(known).Select(ShellWord.Quote));
+            string images = string.Join(' ', known.Files.Select(ShellWord.Quote));
             string again = isMirror ? $"qublk local mirror --take-over {images}"
                 : $"qublk local attach --take-over {images}";
             throw new CommandException(ExitCode.Busy,
@@ -247,13 +248,6 @@ internal sealed class LocalOperations(IUblkDriver driver, RunDirectory run, Time
 
         return null;
     }
-
-    private static IReadOnlyList<string> ImagesOf(LocalOptions options) =>
-        options.Target == LocalTargetKind.Image ? [options.Image] : options.Images;
-
-    // Links and bind mounts give a file other paths.
-    private static string IdentityOf(string image) => PathStatus.BlockDeviceAt(image) ??
-        (FileFacts.At(image) is { } facts ? $"{PathStatus.DeviceOf(image)} {facts.Identity}" : image);
 
     private LocalOptions OptionsFor(int deviceId, string[] images)
     {

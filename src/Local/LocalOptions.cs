@@ -2,6 +2,7 @@ using System.Text.Json.Serialization;
 using Ublk.Common;
 using Ublk.Frontend.Ublk;
 using Ublk.Uring;
+using Ublk.Uring.Native;
 
 namespace Ublk.Local;
 
@@ -113,4 +114,13 @@ internal sealed record LocalOptions
         LocalTargetKind.Mirror => $"mirror of {string.Join(", ", Images)}",
         _ => Target.ToString(),
     };
+
+    /// <summary>Its image, or those of its mirror.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<string> Files => Target == LocalTargetKind.Image ? [Image] : Images;
+
+    /// <summary>The same for all paths of a file, which links and bind mounts give it.</summary>
+    public static string IdentityOf(string image) => PathStatus.BlockDeviceAt(image) ??
+        (FileFacts.At(image) is { Identity: var file }
+            ? $"{PathStatus.DeviceOf(image)} {file.Inode} {file.BirthNs}" : image);
 }

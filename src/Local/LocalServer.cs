@@ -68,13 +68,14 @@ internal sealed class LocalServer : IAsyncDisposable
         UblkCounters counters = UblkCounters.Create(_run.PendingCounterPath(), options.Loops);
         LocalBacking? backing = null;
         NbdService? nbd = null;
+        var guests = new LocalGuests(_run, options.Nbd?.Address.SocketPath);
         LocalDevice local;
         try
         {
             backing = await LocalBacking.StartAsync(
                 options with { TakenOverId = recoverId }, FirstLoop, _loops.Serving[0].Pool, _run, requests,
                 LockLimit(recoverId is not null), _time);
-            nbd = await BindNbdAsync(options, backing);
+            nbd = await BindNbdAsync(options, backing, guests);
             shape = await SpreadAsync(shape, options, backing);
             UblkDevice device = recoverId is { } known
                 ? await UblkDevice.RecoverAsync(
@@ -101,6 +102,7 @@ internal sealed class LocalServer : IAsyncDisposable
         }
 
         _devices.Add(local);
+        guests.Begin([(options.Nbd?.Name ?? "", options)]);
         nbd?.Open();
         await LeaveWordAsync(local, options);
         return local;
@@ -137,7 +139,8 @@ internal sealed class LocalServer : IAsyncDisposable
         return shape with { OtherLoops = others, FetchLoops = [.. _loops.Fetching.Take(options.FetchLoops)] };
     }
 
-    private async Task<NbdService?> BindNbdAsync(LocalOptions options, LocalBacking backing)
+    private async Task<NbdService?> BindNbdAsync(
+        LocalOptions options, LocalBacking backing, LocalGuests guests)
     {
         if (options.Nbd is not { } offer)
         {
@@ -146,7 +149,8 @@ internal sealed class LocalServer : IAsyncDisposable
 
         var export = new NbdExport(
             offer.Name, options.Subject, backing.Target, NbdService.TargetRequests, isReadOnly: true);
-        return await NbdService.BindAsync(FirstLoop, backing.Pool, [export], offer, ++_nbdServices, _time);
+        return await NbdService.BindAsync(
+            FirstLoop, backing.Pool, [export], offer, ++_nbdServices, _time, gate: guests.Gate);
     }
 
     // Writes the state that other commands and the device's next server read.

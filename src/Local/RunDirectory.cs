@@ -17,6 +17,7 @@ internal sealed class RunDirectory
     {
         _path = Path.Combine(root ?? RunRoot.Path, "local");
         LiveDirectory = Path.Combine(root ?? RunRoot.Path, "live");
+        GuestsDirectory = Path.Combine(root ?? RunRoot.Path, "guests");
         Devices = new DeviceRecords(root ?? RunRoot.Path);
     }
 
@@ -24,6 +25,9 @@ internal sealed class RunDirectory
 
     /// <summary>The directory of the replicas' live pages.</summary>
     public string LiveDirectory { get; }
+
+    /// <summary>The directory of the <see cref="LocalGuests"/>.</summary>
+    public string GuestsDirectory { get; }
 
     public string CounterPath(int deviceId) => Path.Combine(_path, $"{deviceId}.counters");
 

@@ -17,9 +17,13 @@ internal sealed class ImageServer : IAsyncDisposable
     /// <summary>Serves images, and waits until it does.</summary>
     /// <param name="directory">For its sockets and its run directory.</param>
     /// <param name="arguments">Images, and options.</param>
-    public static async Task<ImageServer> StartAsync(string directory, params string[] arguments)
+    public static Task<ImageServer> StartAsync(string directory, params string[] arguments) =>
+        StartAtAsync(Path.Combine(directory, "nbd"), arguments);
+
+    /// <summary>The same, at a socket in that directory.</summary>
+    public static async Task<ImageServer> StartAtAsync(string socket, params string[] arguments)
     {
-        string socket = Path.Combine(directory, "nbd");
+        string directory = Path.GetDirectoryName(socket)!;
         string[] command = [.. Qublk.Command, "local", "export", "--nbd", socket, .. arguments];
         var export = new TestProcess(command)
         {

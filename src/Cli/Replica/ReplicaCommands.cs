@@ -165,6 +165,7 @@ internal static class ReplicaCommands
         command.Run((parse, output) =>
         {
             string image = parse.GetValue(s_image)!;
+            RequireLastingMetadata(image);
             if (parse.GetValue(import))
             {
                 CheckImport(parse, image, parse.GetValue(replacement));
@@ -194,6 +195,32 @@ internal static class ReplicaCommands
             });
         });
         return command;
+    }
+
+    // Nothing on a device tells that it is the replica's, so its name must outlast a reboot too.
+    private static void RequireLastingMetadata(string image)
+    {
+        const string Remedy = "in a directory on a disk, make a symbolic link to the device's name in " +
+            "/dev/disk/by-id or /dev/mapper, and name that link";
+        string metadata = ReplicaFormat.MetadataPath(image);
+        if (PathStatus.BlockDeviceAt(image) is null || File.Exists(metadata))
+        {
+            return;
+        }
+
+        if (MountInfo.Of(MountInfo.NearestTo(metadata)) is { IsInMemory: true })
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"the replica's metadata {metadata} would be in memory, and be lost at a reboot", Remedy);
+        }
+
+        if (new FileInfo(image).LinkTarget is { } target &&
+            Path.GetDirectoryName(Path.GetFullPath(target, Path.GetDirectoryName(Path.GetFullPath(image))!))
+                == "/dev")
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"{image} leads to {target}, which may be another disk after a reboot", Remedy);
+        }
     }
 
     private static void CheckImport(ParseResult parse, string image, bool isReplacement)

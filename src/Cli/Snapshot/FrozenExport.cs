@@ -43,7 +43,10 @@ internal static class FrozenExport
                 Bitmap = changes is null ? null : new NbdBitmap(
                     changes.Since.ToString(), at => ImagePieces.RunAt(changes.Ranges, at, image.SizeBytes)),
             };
-            NbdService service = await NbdService.BindAsync(loop, pool, [export], offer, 1, time);
+            var guests = new LocalGuests(new RunDirectory(), offer.Address.SocketPath);
+            NbdService service =
+                await NbdService.BindAsync(loop, pool, [export], offer, 1, time, gate: guests.Gate);
+            guests.Begin(overlay is null ? $"{image.Mark}" : HexIds.NextText());
             service.Open();
             announce((offer with { Address = service.Address }).Uri);
             await ((Task)Task.WhenAny(target.Lost, fault.Task)).WaitAsync(ended)
@@ -53,6 +56,7 @@ internal static class FrozenExport
                 await service.BeginStopAsync();
                 await reads.CancelAsync();
                 await service.StopAsync(s_stopLimit);
+                guests.End();
             }
 
             if (Task.WhenAny(target.Lost, fault.Task) is { IsCompleted: true } failed)

@@ -345,11 +345,7 @@ internal sealed class VolumeFrontends(
     private static ExportTlsFiles? TlsOf(PeerAttachRequest wanted) =>
         wanted.SecureNbd is { } tls ? new ExportTlsFiles(tls.Certificate, tls.Key, tls.Authority) : null;
 
-    private string RefusalOf(int process) => process == NbdGuests.Unseen.Id
-        ? $"a guest of volume {request.Volume} may have stale caches, and the daemon cannot tell it from " +
-            "others; restart the guest, and run the daemon's container with --pid host"
-        : $"process {process} may not reconnect to volume {request.Volume}, because its guest has stale " +
-            "caches; stop that process, and start it again";
+    private string RefusalOf(int process) => NbdGuests.RefusalOf(process, $"volume {request.Volume}");
 
     private bool IsNvmeAs(PeerAttachRequest other) => nvme is null ? other.Nvme is null
         : host.Metadata.State.Volume(request.Volume) is { } volume &&

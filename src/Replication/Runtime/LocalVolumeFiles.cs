@@ -136,7 +136,7 @@ public sealed class LocalVolumeFiles : IDisposable
             }
         }
 
-        return RefusalOfImport(files, place) ?? OlderReplica.RefusalOf(files);
+        return RefusalOfImport(files, place) ?? RefusalOfStranger(files) ?? OlderReplica.RefusalOf(files);
     }
 
     /// <summary>
@@ -303,6 +303,17 @@ public sealed class LocalVolumeFiles : IDisposable
         }
 
         return files;
+    }
+
+    // Two mirrors may have been given the same IDs. The records of one always share some replica.
+    private string? RefusalOfStranger(ReplicaFiles files)
+    {
+        ReplicaFiles? other = files.Opened.State.Configuration is not { } own ? null
+            : Array.Find(_files, one => one?.Opened.State.Configuration is { } theirs &&
+                one.Path != files.Path && !theirs.Members.ContainsAny(own.Members));
+        return other is null ? null
+            : $"{files.Path} and {other.Path} have the same IDs, but belong to different mirrors; check " +
+                "their paths and mounts";
     }
 
     // All imports make the same claim, which any replica that was served outranks.

@@ -19,7 +19,7 @@ public sealed class StaleGuestTests
         {
             (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
             await alpha.ServeAsync("db", "--failover", "manual");
-            using var stale = new Qemu(alpha);
+            using var stale = new Qemu(alpha.SocketOf("db"));
             Assert.Contains("wrote", await stale.DoAsync("write -f -P 1 0 4k"));
             await alpha.KillAsync();
             await alpha.StartAsync();
@@ -60,28 +60,67 @@ public sealed class StaleGuestTests
             AdminRequests.AreSame(bytes, (await alpha.BytesAsync("db"))[..bytes.Length]);
 
             // A guest that has given its disk back in order may get it again.
-            using var fresh = new Qemu(alpha);
+            using var fresh = new Qemu(alpha.SocketOf("db"));
             Assert.Contains("wrote", await fresh.DoAsync("write -f -P 4 0 4k"));
             _ = await fresh.DoAsync("close");
             await Wait.UntilAsync(
                 async () => (await alpha.TypeAsync("volume detach db")).Code == 0, () => "QEMU stays");
             await alpha.DoAsync("volume", "attach", "db", "--nbd");
-            _ = await fresh.DoAsync($"open {Qemu.OptionsFor(alpha)}");
+            _ = await fresh.DoAsync($"open {Qemu.OptionsFor(alpha.SocketOf("db"))}");
             Assert.Contains("wrote", await fresh.DoAsync("write -f -P 5 0 4k"));
         });
     }
 
-    private sealed class Qemu(TestNode node) : IDisposable
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task ItOutlivesALocalExportButNotAnotherServerOrImage(bool isReplaced)
+    {
+        await using TestCluster cluster = await TestCluster.PrepareAsync(1);
+        string folder = Directory.CreateDirectory($"{cluster.Alpha.Log}.local").FullName;
+        string image = $"{folder}/disk.img";
+        await File.WriteAllBytesAsync(image, new byte[1 << 20]);
+        ImageServer server = await ImageServer.StartAsync(folder, image);
+        using var guest = new Qemu(server.Socket);
+        await using (server)
+        {
+            Assert.Contains("wrote", await guest.DoAsync("write -f -P 1 0 4k"));
+        }
+
+        await using (await ImageServer.StartAsync(folder, image))
+        {
+            Assert.Contains("wrote", await guest.DoAsync("write -f -P 2 0 4k"));
+        }
+
+        if (isReplaced)
+        {
+            File.Copy(image, $"{image}.restored");
+            File.Move($"{image}.restored", image, overwrite: true);
+        }
+        else
+        {
+            await (await ImageServer.StartAtAsync($"{folder}/other", image)).DisposeAsync();
+        }
+
+        await using (await ImageServer.StartAsync(folder, image))
+        {
+            Assert.Contains("write failed", await guest.DoAsync("write -f -P 3 0 4k"));
+        }
+
+        Assert.Equal(2, (await File.ReadAllBytesAsync(image))[0]);
+    }
+
+    private sealed class Qemu(string socket) : IDisposable
     {
         private const string Prompt = "qemu-io> ";
 
         private readonly Process _process = new TestProcess(
-            "sh", "-c", "exec qemu-io --image-opts \"$0\" 2>&1", OptionsFor(node)).Start();
+            "sh", "-c", "exec qemu-io --image-opts \"$0\" 2>&1", OptionsFor(socket)).Start();
 
         private bool _hasPrompted;
 
-        public static string OptionsFor(TestNode node) =>
-            $"driver=nbd,server.type=unix,server.path={node.SocketOf("db")},export=db,reconnect-delay=8";
+        public static string OptionsFor(string socket) =>
+            $"driver=nbd,server.type=unix,server.path={socket},reconnect-delay=8";
 
         public async Task<string> DoAsync(string command)
         {

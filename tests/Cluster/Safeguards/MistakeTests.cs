@@ -248,6 +248,20 @@ public sealed class MistakeTests
     });
 
     [Fact]
+    public Task AReplicaOnADeviceKeepsItsMetadataOnADisk() => RunAsync(async (alpha, bench) =>
+    {
+        Assert.SkipUnless(Signals.IsRoot, "loop devices need root");
+        string id = new('1', 32);
+        string loop = "truncate -s 8M disk; loop=$(losetup --find --show disk) || exit; " +
+            "trap 'losetup -d $loop' EXIT; ln -sf $loop link; ";
+        string format = $"\"$@\" replica format --import --replica 1 --cluster {id} --volume {id}";
+        (await bench.ShellAsync(alpha, $"{loop}{format} $loop")).Refused(2, "would be in memory");
+        (await bench.ShellAsync(alpha, $"{loop}{format} link")).Refused(2, "may be another disk");
+        (await bench.ShellAsync(alpha, $"{loop}ln -s link by-name; {format} by-name")).Done();
+        Assert.True(File.Exists(bench.PathOf("by-name.qmeta")));
+    });
+
+    [Fact]
     public Task AnImportedDeviceKeepsItsSectors() => RunAsync(async (alpha, bench) =>
     {
         Assert.SkipUnless(Signals.IsRoot, "loop devices need root");

@@ -208,6 +208,25 @@ public sealed class MirrorTargetTests
     }
 
     [Fact]
+    public void AReplicaOfAnotherMirrorWithTheSameIdsIsRefused()
+    {
+        using LocalVolume own = new(), other = new();
+        foreach (LocalVolume volume in (LocalVolume[])[own, other])
+        {
+            volume.Start();
+            volume.Work(new Random(7), 20);
+            volume.UntilInSync();
+            volume.Stop();
+        }
+
+        File.Move(other.Images[1], own.Images[1], overwrite: true);
+        File.Move(
+            ReplicaFormat.MetadataPath(other.Images[1]), ReplicaFormat.MetadataPath(own.Images[1]),
+            overwrite: true);
+        Assert.Contains("different mirrors", Assert.Throws<ReplicaStoreException>(() => own.Start()).Message);
+    }
+
+    [Fact]
     public void AnEpochThatIsTooLowIsFollowedByAHigherOne()
     {
         using var volume = new LocalVolume();

@@ -2,10 +2,9 @@ using System.Security.Cryptography;
 using System.Text;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
-using Ublk.Common;
 using Ublk.Frontend.Nbd;
 
-namespace Ublk.Node.Volumes;
+namespace Ublk.Common;
 
 /// <summary>
 /// The programs on a volume's NBD socket that reconnect without telling their guest. NBD cannot say that the
@@ -36,8 +35,15 @@ internal sealed class NbdGuests(string waiting, string stale, string? socket, Ac
     public int? Waiting => FilesIn(waiting).Select(RunningOf).Max();
 
     /// <summary>The ID of a process that is refused; null for none.</summary>
-    public int? Stale => FilesIn(stale)
-        .Where(file => file.EndsWith(_socketHash, StringComparison.Ordinal)).Select(RunningOf).Max();
+    public int? Stale => FilesIn(stale).Where(IsOfSocket).Select(RunningOf).Max();
+
+    /// <summary>Says why a process is refused, and what helps.</summary>
+    /// <param name="subject">What it wants, such as "volume db".</param>
+    public static string RefusalOf(int process, string subject) => process == Unseen.Id
+        ? $"a guest of {subject} may have stale caches, and cannot be told from others; restart the guest, " +
+            "and run the server's container with --pid host"
+        : $"process {process} may not reconnect to {subject}, because its guest has stale caches; stop " +
+            "that process, and start it again";
 
     public bool Admits(ConnectionContext connection)
     {
@@ -127,6 +133,8 @@ internal sealed class NbdGuests(string waiting, string stale, string? socket, Ac
         return process?.Runs() == true && name.StartsWith(PrefixOf(process), StringComparison.Ordinal)
             ? id : null;
     }
+
+    private bool IsOfSocket(string file) => file.EndsWith(_socketHash, StringComparison.Ordinal);
 
     private bool TryKeep(ConnectionContext connection, string path, bool isQemu)
     {
