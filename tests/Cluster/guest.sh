@@ -15,7 +15,9 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 directory=$1
 # This namespace's copies of the nodes' disks would keep them mounted when a test takes them away.
 findmnt --list --noheadings --output TARGET | while read -r target; do
-    if [[ $target == "${directory%/*}"/ublk-cluster-* ]]; then umount --lazy "$target"; fi
+    if [[ $target == "${directory%/*}"/ublk-cluster-* ]]; then
+        umount --lazy "$target" || ! mountpoint -q "$target" # Its test may have just removed it.
+    fi
 done
 qsd_command "$(qsd_resolve)" qemu-storage-daemon
 cd "$directory"

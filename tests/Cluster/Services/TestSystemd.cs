@@ -15,10 +15,13 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
     private const string AfterDaemon = "qublk-after-daemon.target";
 
     // The manager refuses to run unless it finds the control groups, and the sign of a system manager.
+    // Another test may remove its mount at any moment.
     private const string Boot = """
         echo $$ >"$GROUP/cgroup.procs"
         exec nsenter --net="/proc/$DAEMON/ns/net" unshare --mount --cgroup sh -ec '
-            findmnt -rno TARGET | grep "/ublk-cluster-" | tac | xargs -r umount --lazy
+            findmnt -rno TARGET | grep "/ublk-cluster-" | tac | while read -r target; do
+                umount --lazy "$target" || ! mountpoint -q "$target"
+            done
             mount -t cgroup2 none /sys/fs/cgroup
             mount -t tmpfs none /run
             mkdir -p /run/systemd/system
