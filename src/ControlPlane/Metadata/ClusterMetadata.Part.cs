@@ -152,6 +152,7 @@ internal sealed partial class ClusterMetadata
         // No leader could repair an only voter, so it goes on with what it has, and reports the loss.
         long appliedIndex = MarkOfLog()?.Index ?? 0;
         long knownIndex = _heard.Voters.Count > 1 ? appliedIndex : 0;
+        ulong seen = State.Revision;
         var machine = new ClusterLog(_newest);
         RaftLog log = await RaftLog.StartAsync(
             new RaftLogOptions
@@ -174,7 +175,7 @@ internal sealed partial class ClusterMetadata
         if (log.Voters.Count == 1 && IsAmong(log.Voters) && !isNew &&
             (log.FoundIndex < appliedIndex || RaftStamp.IsCopy(_files.LogPath)))
         {
-            await StopOldWorkAsync(log, machine, cancellationToken);
+            await StopOldWorkAsync(log, machine, seen, cancellationToken);
         }
 
         machine.Publish();
@@ -187,17 +188,17 @@ internal sealed partial class ClusterMetadata
         }
 
         RaftStamp.Renew(_files.LogPath);
-
         _logger.PartBegun();
     }
 
     // The revision does not leap as in a recovery: a copy from before the cluster had three voters would then
-    // outrank their state. An empty skip still latches the volumes.
-    private async Task StopOldWorkAsync(RaftLog log, ClusterLog machine, CancellationToken cancellationToken)
+    // outrank their state.
+    private async Task StopOldWorkAsync(
+        RaftLog log, ClusterLog machine, ulong seen, CancellationToken cancellationToken)
     {
         try
         {
-            await ClusterRecovery.StopWorkAsync(log, machine, leap: 0, _time, cancellationToken);
+            await ClusterRecovery.StopWorkAsync(log, machine, seen, _time, cancellationToken);
             _options.OnLoss?.Invoke($"{_files.LogPath} is a copy, or has lost its last entries");
         }
         catch

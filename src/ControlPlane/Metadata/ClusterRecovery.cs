@@ -99,7 +99,8 @@ internal static class ClusterRecovery
         RaftLog log = await RaftLog.StartAsync(Alone(files.LogPath, self, time), machine, cancellationToken);
         await using (log)
         {
-            await StopWorkAsync(log, machine, SkipRevisions.Farthest, time, cancellationToken);
+            await LeapAsync(log, machine, time, cancellationToken);
+            await StopWorkAsync(log, machine, seen: 0, time, cancellationToken);
         }
 
         RaftStamp.Renew(files.LogPath);
@@ -133,18 +134,24 @@ internal static class ClusterRecovery
         };
         await using (RaftLog log = await RaftLog.StartAsync(options, machine, cancellationToken))
         {
-            await SkipAsync(log, machine, SkipRevisions.Farthest, time, cancellationToken);
+            await LeapAsync(log, machine, time, cancellationToken);
         }
 
         files.BeginRecovery();
         files.AdoptNewLog();
     }
 
-    /// <summary>Skips revisions in the log of an only voter, and stops all work.</summary>
+    /// <summary>Stops all work in the log of an only voter.</summary>
+    /// <param name="seen">A revision that this node has seen. No other state may get it again.</param>
     public static async Task StopWorkAsync(
-        RaftLog log, ClusterLog machine, ulong leap, TimeProvider time, CancellationToken cancellationToken)
+        RaftLog log, ClusterLog machine, ulong seen, TimeProvider time, CancellationToken cancellationToken)
     {
-        await SkipAsync(log, machine, leap, time, cancellationToken);
+        await AwaitLeadAsync(log, time, cancellationToken);
+        if (seen > machine.State.Revision)
+        {
+            await SkipAsync(log, machine, seen, cancellationToken);
+        }
+
         foreach (ClusterCommand stop in StopsOf(machine.State))
         {
             _ = await log.ProposeAsync(
@@ -158,8 +165,15 @@ internal static class ClusterRecovery
         Directory = path, Self = self, Listen = new IPEndPoint(IPAddress.Loopback, 0), Time = time,
     };
 
-    private static async Task SkipAsync(
-        RaftLog log, ClusterLog machine, ulong leap, TimeProvider time, CancellationToken cancellationToken)
+    private static async Task LeapAsync(
+        RaftLog log, ClusterLog machine, TimeProvider time, CancellationToken cancellationToken)
+    {
+        await AwaitLeadAsync(log, time, cancellationToken);
+        await SkipAsync(log, machine, machine.State.Revision + SkipRevisions.Farthest, cancellationToken);
+    }
+
+    private static async Task AwaitLeadAsync(
+        RaftLog log, TimeProvider time, CancellationToken cancellationToken)
     {
         bool hasEnded = await Polling.UntilAsync(
             () => log.IsLeader || log.Faulted.IsCompleted, s_leaderPause, s_leaderLimit, time,
@@ -173,7 +187,11 @@ internal static class ClusterRecovery
 
         // Once this node leads, the whole log gets applied.
         await log.BarrierAsync(cancellationToken);
-        ulong above = machine.State.Revision + leap;
+    }
+
+    private static async Task SkipAsync(
+        RaftLog log, ClusterLog machine, ulong above, CancellationToken cancellationToken)
+    {
         byte[] skip = CommandLevels.At(machine.State.Level, new SkipRevisions(above)).Encode();
         _ = await log.ProposeAsync(skip, cancellationToken);
         if (machine.State.Cluster.Length > 0 && machine.State.Revision <= above)
