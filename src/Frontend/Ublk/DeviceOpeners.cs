@@ -12,7 +12,7 @@ public static class DeviceOpeners
     /// <summary>Like <see cref="Exist"/>, for a caller that would take the disk from its users.</summary>
     /// <exception cref="UblkException">This process may not look at the open files of others.</exception>
     public static bool ExistForSure(string disk) =>
-        UnlessGone(() => new FileInfo("/proc/1/root").LinkTarget) is not null ? Exist(disk)
+        MayTrace() ? Exist(disk)
             : throw new UblkException(UblkError.Busy,
                 $"a guest may have {disk} open, and this process needs CAP_SYS_PTRACE to find that out. " +
                 "Give it that capability, or use --force");
@@ -37,6 +37,16 @@ public static class DeviceOpeners
             .StartsWith($"{directory}/", StringComparison.Ordinal);
         return FindProcess(process => IsBelow($"{process}/cwd") || HasOpen(process, IsBelow)) is { } id
             ? $"process {id} ({TextOf($"/proc/{id}/comm")})" : null;
+    }
+
+    // Source: capabilities(7) and proc_pid_status(5).
+    private static bool MayTrace()
+    {
+        const string Field = "CapEff:";
+        const ulong SysPtrace = 1ul << 19;
+        string line = File.ReadLines("/proc/self/status")
+            .First(one => one.StartsWith(Field, StringComparison.Ordinal));
+        return (Convert.ToUInt64(line[Field.Length..].Trim(), fromBase: 16) & SysPtrace) != 0;
     }
 
     private static int? FindProcess(Func<string, bool> isWanted, int? ignored = null)
