@@ -44,9 +44,15 @@ public static class DeviceOpeners
     {
         const string Field = "CapEff:";
         const ulong SysPtrace = 1ul << 19;
-        string line = File.ReadLines("/proc/self/status")
-            .First(one => one.StartsWith(Field, StringComparison.Ordinal));
-        return (Convert.ToUInt64(line[Field.Length..].Trim(), fromBase: 16) & SysPtrace) != 0;
+        foreach (string line in File.ReadLines("/proc/self/status"))
+        {
+            if (line.StartsWith(Field, StringComparison.Ordinal))
+            {
+                return (Convert.ToUInt64(line[Field.Length..].Trim(), fromBase: 16) & SysPtrace) != 0;
+            }
+        }
+
+        return false;
     }
 
     private static int? FindProcess(Func<string, bool> isWanted, int? ignored = null)
