@@ -82,7 +82,7 @@ internal sealed class LocalServer : IAsyncDisposable
                     _driver, known, FirstLoop, backing.Target, backing.Pool, shape, counters, _time)
                 : await UblkDevice.CreateAsync(
                     _driver, FirstLoop, backing.Target, backing.Pool, shape, counters, _time);
-            local = new LocalDevice(device, backing, counters, nbd);
+            local = new LocalDevice(device, backing, counters, nbd, guests);
         }
         catch
         {
@@ -116,6 +116,7 @@ internal sealed class LocalServer : IAsyncDisposable
     {
         _devices.Remove(local);
         await StopNbdAsync(local);
+        local.Guests.End();
         await local.Backing.StopAsync();
         _run.RemoveOwn(local.Device.Id);
         local.Counters.Dispose();
@@ -216,4 +217,4 @@ internal sealed class LocalServer : IAsyncDisposable
 /// <summary>One device of a server, with its target.</summary>
 /// <param name="Nbd">Its NBD export; null if it has none.</param>
 internal sealed record LocalDevice(
-    UblkDevice Device, LocalBacking Backing, UblkCounters Counters, NbdService? Nbd);
+    UblkDevice Device, LocalBacking Backing, UblkCounters Counters, NbdService? Nbd, LocalGuests Guests);

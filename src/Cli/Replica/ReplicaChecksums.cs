@@ -17,7 +17,8 @@ internal static class ReplicaChecksums
         if (LoneImage.WorkIn(verdict.Image) is { } work)
         {
             throw new CommandException(ExitCode.BadImage, $"{verdict.Image} {work}",
-                $"to rescue its data, use a snapshot's image in {verdict.Image}.snap");
+                "to rescue its data, use a snapshot's image in " +
+                $"{verdict.Image}{StoreFormat.SnapshotsEnding}");
         }
 
         bool isShown = !output.IsJson && !Console.IsErrorRedirected;

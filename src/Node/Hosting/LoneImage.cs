@@ -57,11 +57,16 @@ internal static class LoneImage
         }
 
         await using SavedImage? snapshot = OpenSnapshot(path);
+        if (snapshot is null)
+        {
+            return;
+        }
+
         byte[] buffer = new byte[IFrozenImage.MaxReadBytes];
         foreach (ByteRange piece in DataRanges.Pieces(
-            snapshot is null ? [] : await snapshot.DataAsync(CancellationToken.None), buffer.Length))
+            await snapshot.DataAsync(CancellationToken.None), buffer.Length))
         {
-            await snapshot!.ReadAsync(
+            await snapshot.ReadAsync(
                 piece.OffsetBytes, buffer.AsMemory(0, (int)piece.LengthBytes), CancellationToken.None);
         }
     }
@@ -80,7 +85,8 @@ internal static class LoneImage
     }
 
     private static bool IsInSnapshotFolder(SnapshotFiles files) =>
-        ClusterRules.IsId(files.Id) && files.Folder.EndsWith(SnapshotFiles.Suffix, StringComparison.Ordinal);
+        ClusterRules.IsId(files.Id) &&
+        files.Folder.EndsWith(StoreFormat.SnapshotsEnding, StringComparison.Ordinal);
 
     private static CommandException Refusal(string problem) => new(ExitCode.BadImage, problem,
         "choose another replica or snapshot; to take this one as it is, use a copy of only its image");

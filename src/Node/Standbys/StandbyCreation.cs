@@ -96,10 +96,12 @@ internal sealed class StandbyCreation(
     // A new volume gets that check when its disks are chosen.
     private async Task RequireEncryptedAsync(Member[] members, CancellationToken ended)
     {
-        foreach (Member member in members.Where(one => one is { Source.IsEncrypted: true, Old: not null }))
+        IReadOnlyList<NodeCapacity>? rooms = null;
+        foreach (Member member in members.Where(one => one is { Source.IsEncrypted: true, Old: { } old } &&
+            !DiskChoice.IsPlainClass(old.Policies.Class)))
         {
-            if (!DiskChoice.IsPlainClass(member.Old!.Policies.Class) &&
-                !DiskChoice.IsEncrypted((await _cluster.ReadAsync(ended)).Rooms, member.Old))
+            rooms ??= (await _cluster.ReadAsync(ended)).Rooms;
+            if (!DiskChoice.IsEncrypted(rooms, member.Old!))
             {
                 throw new CommandException(ExitCode.Busy,
                     $"the source is on encrypted disks, but volume {member.Name} is not",

@@ -98,7 +98,7 @@ public static class ReplicaFormat
                 $"what is written to it; {remedy}");
         }
 
-        if (Path.GetExtension(Path.GetDirectoryName(Path.GetFullPath(real))) == ".snap" &&
+        if (Path.GetExtension(Path.GetDirectoryName(Path.GetFullPath(real))) == StoreFormat.SnapshotsEnding &&
             File.Exists(Path.ChangeExtension(real, "versions")))
         {
             throw new BlockImageException(

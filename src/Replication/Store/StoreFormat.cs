@@ -77,6 +77,9 @@ public static class StoreFormat
     /// <summary>Suffix added to the image's name for the live page.</summary>
     public const string LiveEnding = ".qlive";
 
+    /// <summary>What a replica's directory of snapshots adds to the name of its image.</summary>
+    public const string SnapshotsEnding = ".snap";
+
     /// <summary>Ending of the file of cached checksums, beside the live page.</summary>
     public const string CacheEnding = ".qcache";
 

@@ -59,7 +59,7 @@ internal sealed class CopyMaker(SnapshotStore store, IRpcClient nodes, VolumeSer
         (SnapshotRecord snapshot, ReplicaName name) = (fetch.Snapshot, new(volume.Id, fetch.Replica));
         ServedReplica replica = host.Replicas.Find(name) ?? throw new IOException("the replica is closed");
         NodeDisk disk = host.Replicas.DiskOf(name);
-        var files = new SnapshotFiles(replica.Image + SnapshotFiles.Suffix, HexIds.NextText());
+        var files = new SnapshotFiles(SnapshotFiles.FolderOf(replica.Image), HexIds.NextText());
         await using var source = new ReplicatedImage(nodes, host, new(volume.Id, snapshot.Id), fetch.Replica);
         await using SavedImage? neighbour = await store.NeighbourAsync(name, snapshot.TakenAt);
         SnapshotQuota quota = store.Quota(disk);

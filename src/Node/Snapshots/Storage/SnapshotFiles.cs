@@ -2,6 +2,7 @@ using System.Text.Json;
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Snapshots;
+using Ublk.Replication.Store;
 using Ublk.Uring.Native;
 
 namespace Ublk.Node.Snapshots.Storage;
@@ -13,9 +14,6 @@ namespace Ublk.Node.Snapshots.Storage;
 /// <param name="Id">32 hexadecimal digits.</param>
 internal sealed record SnapshotFiles(string Folder, string Id)
 {
-    /// <summary>What a replica's directory of snapshots adds to the name of its image.</summary>
-    public const string Suffix = ".snap";
-
     // Freeing many extents at once holds the filesystem's journal, and with it the volumes' flushes.
     private const long StepBytes = 256L << 20;
 
@@ -29,6 +27,9 @@ internal sealed record SnapshotFiles(string Folder, string Id)
     public string Side => PathOf("side");
 
     public string Record => PathOf("json");
+
+    /// <summary>The directory of a replica's snapshots.</summary>
+    public static string FolderOf(string image) => image + StoreFormat.SnapshotsEnding;
 
     /// <summary>All snapshots in a directory, whole or not.</summary>
     public static IReadOnlyList<SnapshotFiles> In(string folder) => !Directory.Exists(folder) ? [] :

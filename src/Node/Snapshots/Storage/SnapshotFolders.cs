@@ -45,7 +45,7 @@ internal sealed class SnapshotFolders(VolumeServices host)
     /// <summary>Refuses to change the snapshots beside an image unless all of them are known.</summary>
     public void RequireRead(string image)
     {
-        string snapshots = image + SnapshotFiles.Suffix;
+        string snapshots = SnapshotFiles.FolderOf(image);
         bool isListed = _loaded.Keys.Any(disk => disk.Folder == Path.GetDirectoryName(image));
         string? problem = null;
         if (isListed)
@@ -81,7 +81,8 @@ internal sealed class SnapshotFolders(VolumeServices host)
     private bool TryLoad(NodeDisk disk, Action<SnapshotFiles, CopyRecord> onFound)
     {
         string[]? folders = null;
-        _ = ProblemOf(() => folders = Directory.GetDirectories(disk.Folder, $"*.img{SnapshotFiles.Suffix}"));
+        _ = ProblemOf(
+            () => folders = Directory.GetDirectories(disk.Folder, $"*.img{StoreFormat.SnapshotsEnding}"));
         foreach (string snapshots in folders ?? [])
         {
             if (ProblemOf(() => Load(snapshots, onFound)) is { } problem)
@@ -110,7 +111,7 @@ internal sealed class SnapshotFolders(VolumeServices host)
     private void Load(string snapshots, Action<SnapshotFiles, CopyRecord> onFound)
     {
         // Release 0.1 removed a replica without its snapshots. If only the image is lost, they stay.
-        string image = snapshots[..^SnapshotFiles.Suffix.Length];
+        string image = snapshots[..^StoreFormat.SnapshotsEnding.Length];
         if (!File.Exists(image) && !File.Exists(ReplicaFormat.MetadataPath(image)) &&
             !host.Metadata.State.Volumes.Any(volume => volume.Replicas.Any(replica =>
                 replica.Node == host.Node.Value &&

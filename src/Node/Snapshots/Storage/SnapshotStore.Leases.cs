@@ -42,7 +42,7 @@ internal sealed partial class SnapshotStore
         }
 
         LoadDisks();
-        var files = new SnapshotFiles(replica.Image + SnapshotFiles.Suffix, request.Id);
+        var files = new SnapshotFiles(SnapshotFiles.FolderOf(replica.Image), request.Id);
         NodeDisk disk = host.Replicas.DiskOf(request.Replica);
         SnapshotQuota quota = disk.IsReadable ? Quota(disk) : throw new CommandException(
             ExitCode.Busy,

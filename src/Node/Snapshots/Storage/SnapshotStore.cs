@@ -198,7 +198,7 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
             await DropAsync(kept.Files.Id, EventKinds.SnapshotDeleted, "was deleted with its replica");
         }
 
-        await Task.Run(() => SnapshotFiles.DeleteAll(image + SnapshotFiles.Suffix));
+        await Task.Run(() => SnapshotFiles.DeleteAll(SnapshotFiles.FolderOf(image)));
         return [];
     }
 
