@@ -83,6 +83,9 @@ internal sealed record NodeView
     /// <summary>True if it misses changes of the metadata, and so gets no new work; else absent.</summary>
     public bool? IsLagging { get; init; }
 
+    /// <summary>Milliseconds of a sync of this voter's metadata, if that is too slow; else absent.</summary>
+    public int? SlowSyncMs { get; init; }
+
     /// <summary>Whether it is the metadata leader.</summary>
     public required bool IsLeader { get; init; }
 

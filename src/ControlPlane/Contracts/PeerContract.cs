@@ -286,6 +286,9 @@ internal sealed record NodeReport
     /// <inheritdoc cref="NodeView.LogProblem"/>
     public string? LogProblem { get; init; }
 
+    /// <inheritdoc cref="NodeView.SlowSyncMs"/>
+    public int? SlowSyncMs { get; init; }
+
     /// <summary>The nodes that it sees lag, if it is a voter.</summary>
     public IReadOnlyList<Laggard>? Laggards { get; init; }
 

@@ -2,7 +2,6 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
-using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Control;
 
@@ -17,7 +16,6 @@ internal sealed record LiveNode(Heartbeat Beat, long AliveMs)
         {
             Node = report.Node, Nonce = 1, HasDevices = report.HasDevices ?? true, IsPausing = false,
             Heard = [],
-            LogFault = report.LogProblem is { } problem ? new LogFault(problem, IsLost: false) : null,
             NvmePaths = Heartbeat.VolumesOf(report.NvmePaths),
             Services = report.Services,
             Volumes =
@@ -45,12 +43,13 @@ internal sealed record FailoverForecast(
     /// run. No rule of the controller is repeated here.
     /// </summary>
     /// <param name="lost">The node that dies.</param>
+    /// <param name="nextLeader">The voter that would lead then; null for none.</param>
     public static FailoverForecast Of(
-        ControlMoment now, IReadOnlyList<LiveNode> live, ControlOptions options, uint lost)
+        ControlMoment now, IReadOnlyList<LiveNode> live, ControlOptions options, uint lost, uint? nextLeader)
     {
         NodeLink[] broken = [.. (now.BrokenLinks ?? []).Where(link => !link.Has(lost))];
         Dictionary<string, (uint?, long)> takeOvers = new(StringComparer.Ordinal);
-        if (LeaderOf(now, live, broken, lost) is not { } leader)
+        if (nextLeader is not { } leader)
         {
             return new FailoverForecast(null, takeOvers, []);
         }
@@ -109,21 +108,5 @@ internal sealed record FailoverForecast(
         }
 
         return new FailoverForecast(leader, takeOvers, controller.Notes);
-    }
-
-    // The lead ends up with the voter that has the fewest broken links.
-    private static uint? LeaderOf(
-        ControlMoment now, IReadOnlyList<LiveNode> live, NodeLink[] broken, uint lost)
-    {
-        uint[] working =
-        [
-            .. now.Voters.Where(voter => voter != lost && now.LagOf(voter) is not { LacksLog: true } &&
-                live.Any(node => node.Beat.Node == voter && node.Beat.LogFault is null)),
-        ];
-        return working
-            .Where(voter => working.Count(other => !broken.Contains(NodeLink.Of(voter, other))) >=
-                QuorumRule.MajorityOf(now.Voters.Count))
-            .OrderBy(voter => (broken.Count(link => link.Has(voter)), voter != now.Leader))
-            .Select(voter => (uint?)voter).FirstOrDefault();
     }
 }

@@ -136,9 +136,11 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
 
     /// <summary>What would be decided if a node died now; this node must be the leader.</summary>
     /// <param name="voters">The metadata voters.</param>
+    /// <param name="nextLeader">The voter that would lead then; null for none.</param>
     /// <param name="answers">Whether a node answers now: one that has just died is not silent yet.</param>
     public FailoverForecast Forecast(
-        ClusterState state, IReadOnlyList<uint> voters, uint lost, Func<uint, bool> answers)
+        ClusterState state, IReadOnlyList<uint> voters, uint lost, uint? nextLeader,
+        Func<uint, bool> answers)
     {
         IReadOnlyList<LiveNode> live;
         lock (_lock)
@@ -151,7 +153,7 @@ internal sealed class SynchronizedController(uint self, ControlOptions options, 
         {
             Leader = self, BrokenLinks = BrokenLinks, Laggards = Laggards,
         };
-        return FailoverForecast.Of(moment, live, options, lost);
+        return FailoverForecast.Of(moment, live, options, lost, nextLeader);
     }
 
     /// <summary>Records the end of an action.</summary>

@@ -1,16 +1,10 @@
 using Ublk.ControlPlane.Contracts;
-using QuorumRule = Ublk.Replication.State.QuorumRule;
 
 namespace Ublk.ControlPlane.Explain;
 
 /// <summary>What follows from <see cref="NodeView.Unreached"/>.</summary>
 internal static class BrokenLinks
 {
-    /// <summary>Whether one of some working voters reaches enough of them to lead the metadata.</summary>
-    /// <param name="voters">The number of all voters.</param>
-    public static bool LeaveMajority(IReadOnlyList<NodeView> working, int voters) => working.Any(
-        leader => working.Count(one => leader.Reaches(one.Name)) >= QuorumRule.MajorityOf(voters));
-
     /// <summary>Says of each broken link between two of some nodes that it is broken.</summary>
     public static IEnumerable<string> Among(IReadOnlyList<NodeView> nodes) =>
         Between(nodes, nodes.Select(node => node.Name));

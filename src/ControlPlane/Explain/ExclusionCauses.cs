@@ -14,7 +14,7 @@ internal static class ExclusionCauses
     public static bool LacksVoter(VolumeSituation s) =>
         s is { IsCurrent: true, CanServe: true, NextLoss: { Outcome: LossOutcome.StandsStill } next } &&
         s.Voters.Any(voter => !voter.IsReachable) &&
-        next.Whose.Any(lost => Survival.Of(s, lost).Blocker == Blocker.NoMajority);
+        next.Whose.Any(lost => s.SurvivalWithout(lost).Blocker == Blocker.NoMajority);
 
     /// <summary>
     /// A space and why a volume that lacks its quorum does not go on with the replicas that answer; empty if
@@ -23,14 +23,14 @@ internal static class ExclusionCauses
     public static string WhyItWaits(VolumeSituation s)
     {
         string left = Phrase.And(
-            s.Survival.Left.Where(one => Survival.IsWhole(s, one)).Select(one => one.Label));
+            s.Survival.Left.Where(one => Survival.IsWhole(s.Quorum, one)).Select(one => one.Label));
         bool isAuto = s.Facts.Record.Degrade == DegradePolicy.Auto;
         return s.Survival.Blocker switch
         {
             Blocker.None => $" In a few seconds it goes on by itself with {left}.",
             Blocker.NotWhole when isAuto =>
                 " It cannot go on with the replicas that answer: " + Phrase.And(s.Survival.Left
-                    .Where(one => !Survival.IsWhole(s, one)).Select(NotWhole)) + ".",
+                    .Where(one => !Survival.IsWhole(s.Quorum, one)).Select(NotWhole)) + ".",
             Blocker.Never when s.Groups.Count == 1 =>
                 $" It could go on with {left}, but its setting is --degrade never. {Prevention(s)}",
             Blocker.Latched => $" It may not go on with {left}: {Latch}.",

@@ -1,26 +1,17 @@
-using Ublk.ControlPlane.Metadata;
 using Ublk.Replication.State;
 
 namespace Ublk.ControlPlane.Explain;
 
 /// <summary>A quorum group of replicas, with counts of its members by state.</summary>
-internal sealed class GroupStanding
+internal sealed class GroupStanding(ReplicaStanding[] members, int writeQuorum)
 {
-    /// <summary>Counts a group.</summary>
-    /// <param name="replicas">All replicas of the volume, including the members.</param>
-    public GroupStanding(GroupRecord group, IEnumerable<ReplicaStanding> replicas)
-    {
-        Members = [.. replicas.Where(replica => group.Replicas.Contains(replica.Id))];
-        WriteQuorum = group.WriteQuorum;
-    }
-
-    public IReadOnlyList<ReplicaStanding> Members { get; }
+    public IReadOnlyList<ReplicaStanding> Members => members;
 
     /// <summary>N: the number of members.</summary>
     public int Replicas => Members.Count;
 
     /// <summary>W: needed to acknowledge.</summary>
-    public int WriteQuorum { get; }
+    public int WriteQuorum => writeQuorum;
 
     /// <summary>R = N + 1 - W: together they have every acknowledged write.</summary>
     public int RecoveryQuorum => QuorumRule.RecoveryOf(Replicas, WriteQuorum);

@@ -58,29 +58,19 @@ internal sealed record NextLoss(LossOutcome Outcome, IReadOnlyList<ReplicaStandi
         };
     }
 
-    /// <summary>What happens to I/O without a replica whose disk stays whole.</summary>
-    public static LossOutcome OfService(VolumeSituation s, ReplicaStanding lost) =>
-        s.Groups.Max(group => Of(group, lost)) switch
-        {
-            LossOutcome.StandsStill when Survival.Of(s, lost).GoesOn => LossOutcome.GoesOn,
-            var outcome => outcome,
-        };
-
-    private static LossOutcome Of(VolumeSituation s, ReplicaStanding lost) =>
-        s.Groups.All(group => LosesData(group, lost)) ? LossOutcome.LosesData : OfService(s, lost);
-
-    private static LossOutcome Of(GroupStanding group, ReplicaStanding lost)
+    private static LossOutcome Of(VolumeSituation s, ReplicaStanding lost)
     {
-        int inSync = group.Members.Count(other => other != lost && other.IsInSync);
-        int serving = group.Members.Count(other => other != lost && other.Serves);
-        if (inSync >= group.WriteQuorum)
+        if (s.Groups.All(group => LosesData(group, lost)))
         {
-            return LossOutcome.GoesOn;
+            return LossOutcome.LosesData;
         }
 
-        // Copying needs at least one replica in sync as its source.
-        bool canCopy = inSync > 0 && serving >= group.WriteQuorum;
-        return canCopy ? LossOutcome.GoesOnSlower : LossOutcome.StandsStill;
+        return s.EffectOfLosing(lost.Node) switch
+        {
+            AbsenceEffect.Standstill => LossOutcome.StandsStill,
+            AbsenceEffect.Slower => LossOutcome.GoesOnSlower,
+            _ => LossOutcome.GoesOn,
+        };
     }
 
     // An acknowledged write is on W disks, and on every replica that is in sync.

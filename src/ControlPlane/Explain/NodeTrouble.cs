@@ -46,6 +46,7 @@ internal sealed record NodeTrouble(string Severity, string Text)
            select $"disk {disk.Name} {(disk.Problem is null ? "nearly full" : ValueWords.Of(disk.State))}",
         node.LogProblem is null ? null : "its metadata log has failed",
         node is { IsLagging: true, LogProblem: null } ? "behind in the metadata" : null,
+        node.SlowSyncMs is null ? null : "the disk of its metadata is slow",
         node.Duplicate is null ? null : "a second daemon had its identity",
         node.CertificateProblem is null ? null : "certificate not renewed",
         node.CertificateExpiresAt - now < s_soon ? $"certificate ends {node.CertificateExpiresAt:u}" : null,

@@ -33,6 +33,16 @@ internal sealed class ReplicaStanding
             !(now.Group.Replicas.Contains(id) && (now.Next ?? now.Group).Replicas.Contains(id));
     }
 
+    /// <summary>What a client of the API knows of a replica.</summary>
+    public ReplicaStanding(ReplicaView view, IReadOnlyList<NodeView> nodes)
+    {
+        (Id, Node, View, Decides) = (view.Id, view.Node, view, view.Decides);
+        IsExcluded = view.IsExcluded == true;
+        NodeView = nodes.FirstOrDefault(node => node.Name == view.Node);
+        _stage = view.Stage;
+        _disk = view.Disk ?? DiskRecord.FirstName;
+    }
+
     public uint Id { get; }
 
     /// <summary>Name of its node.</summary>

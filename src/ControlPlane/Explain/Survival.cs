@@ -26,51 +26,44 @@ internal sealed record Survival(Blocker Blocker, IReadOnlyList<ReplicaStanding> 
 {
     public bool GoesOn => Blocker == Blocker.None;
 
-    /// <summary>Foresees it.</summary>
-    /// <param name="lost">A replica that is lost too, with its node; null for none.</param>
-    public static Survival Of(VolumeSituation s, ReplicaStanding? lost = null)
+    /// <summary>Foresees it. <see cref="Absence"/> gives the arguments.</summary>
+    /// <param name="stays">Whether a replica is not lost as well.</param>
+    /// <param name="keepsMajority">Whether the metadata would; asked only if all else holds.</param>
+    public static Survival Of(
+        VolumeQuorum volume, Func<ReplicaStanding, bool> stays, Func<bool> keepsMajority)
     {
-        GroupStanding group = s.Groups[0];
-        ReplicaStanding[] left = [.. group.Members.Where(one => one != lost && one.CanAnswer)];
-        return new Survival(BlockerOf(s, group, left, lost), left);
+        ReplicaStanding[] left = [.. volume.Groups[0].Members.Where(one => one.CanAnswer && stays(one))];
+        return new Survival(BlockerOf(volume, left, keepsMajority), left);
     }
 
-    private static Blocker BlockerOf(
-        VolumeSituation s, GroupStanding group, ReplicaStanding[] left, ReplicaStanding? lost)
+    /// <summary>Whether a replica has all that it has acknowledged, and misses no region.</summary>
+    public static bool IsWhole(VolumeQuorum volume, ReplicaStanding replica) =>
+        volume.IsServed ? replica.IsInSync
+        : replica is { IsVoided: false, Fault: ReplicaFault.None, View.MissingRegions: null or 0 };
+
+    private static Blocker BlockerOf(VolumeQuorum volume, ReplicaStanding[] left, Func<bool> keepsMajority)
     {
-        if (left.Length < group.RecoveryQuorum)
+        int needed = volume.Groups[0].RecoveryQuorum;
+        if (left.Length < needed)
         {
             return Blocker.TooFew;
         }
 
-        if (left.Count(one => IsWhole(s, one)) < group.RecoveryQuorum)
+        if (left.Count(one => IsWhole(volume, one)) < needed)
         {
             return Blocker.NotWhole;
         }
 
-        if (s.Facts.Record.Degrade == DegradePolicy.Never)
+        if (volume.Degrade == DegradePolicy.Never)
         {
             return Blocker.Never;
         }
 
-        if (s.Facts.Record.IsLatched)
+        if (volume.IsLatched)
         {
             return Blocker.Latched;
         }
 
-        if (!s.IsCurrent || (lost is not null && !HasMajorityWithout(s, lost.Node)))
-        {
-            return Blocker.NoMajority;
-        }
-
-        return Blocker.None;
+        return volume.HasLeader && keepsMajority() ? Blocker.None : Blocker.NoMajority;
     }
-
-    /// <summary>Whether a replica has all that it has acknowledged, and misses no region.</summary>
-    public static bool IsWhole(VolumeSituation s, ReplicaStanding replica) =>
-        s.Phase == VolumePhase.Serving ? replica.IsInSync
-        : replica is { IsVoided: false, Fault: ReplicaFault.None, View.MissingRegions: null or 0 };
-
-    private static bool HasMajorityWithout(VolumeSituation s, string node) => BrokenLinks.LeaveMajority(
-        [.. s.Voters.Where(voter => voter.Votes() && voter.Name != node)], s.Voters.Count);
 }

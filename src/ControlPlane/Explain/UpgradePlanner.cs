@@ -10,7 +10,7 @@ namespace Ublk.ControlPlane.Explain;
 internal sealed class UpgradePlanner(
     ClusterView cluster, IReadOnlyList<VolumeSituation> volumes, WhatIfView fates)
 {
-    private readonly NodeAbsence _absence = new(cluster.Nodes, volumes);
+    private readonly PlannedStops _stops = new(cluster.Nodes, volumes);
 
     /// <summary>
     /// The plan. Nodes that are down come first, since they block the others. The leader comes last, so that
@@ -40,12 +40,12 @@ internal sealed class UpgradePlanner(
 
     private RestartView RestartOf(NodeView node)
     {
-        Stop[] stops = [.. _absence.StopsWithout(node)];
+        Stop[] stops = [.. _stops.Without(node)];
         Obstacle[] obstacles =
         [
             .. OfCluster(node),
             .. stops.Where(stop => !IsOnlyAPause(stop, node)).Select(stop => stop.Obstacle),
-            .. _absence.VolumesOf(node).Select(OfVolume).OfType<Obstacle>(),
+            .. _stops.VolumesOf(node).Select(OfVolume).OfType<Obstacle>(),
         ];
         return new RestartView
         {
@@ -166,7 +166,7 @@ internal sealed class UpgradePlanner(
 
         IReadOnlyList<VolumeFateView> gone =
             fates.Losses.FirstOrDefault(loss => loss.Node == node.Name)?.Volumes ?? [];
-        foreach (VolumeSituation s in _absence.VolumesOf(node).Where(s => s.Phase == VolumePhase.Serving))
+        foreach (VolumeSituation s in _stops.VolumesOf(node).Where(s => s.Phase == VolumePhase.Serving))
         {
             string? fate = gone.FirstOrDefault(one => one.Volume == s.Volume)?.Text;
             if (s.AttachedNode == node.Name)
@@ -180,11 +180,11 @@ internal sealed class UpgradePlanner(
                     (s.Facts.OnQuorumLoss == QuorumLossPolicy.Suspend ? "wait" : "fail") +
                     " until the daemon is back";
             }
-            else if (NodeAbsence.CanExclude(s, node) && s.Groups[0] is { Spare: 0 } group &&
-                group.Members.Any(replica => replica.Node == node.Name))
+            else if (s.EffectOfLosing(node.Name) == AbsenceEffect.Exclusion)
             {
                 yield return $"writes to volume {s.Volume} wait about 2 s; it then goes on with " +
-                    $"{Phrase.Count(group.Replicas - 1, "replica")} until this one is in sync again";
+                    $"{Phrase.Count(s.Groups[0].Replicas - 1, "replica")} until this one is in sync " +
+                    "again";
             }
         }
     }

@@ -79,29 +79,26 @@ internal sealed class VolumeImpact(VolumeFacts before)
             return Standstill;
         }
 
-        if (then is { CanServe: true, Spare: < 0 })
+        switch (then.EffectOfLosing(node: null))
         {
-            return new(volume, WhatIfOutcome.StaysWritable, "stays writable, more slowly until a resync ends")
-            {
-                IsSlower = true,
-            };
+            case AbsenceEffect.None:
+                return new(volume, WhatIfOutcome.StaysWritable, "stays writable");
+            case AbsenceEffect.Slower:
+                return new(
+                    volume, WhatIfOutcome.StaysWritable, "stays writable, more slowly until a resync ends")
+                {
+                    IsSlower = true,
+                };
+            case AbsenceEffect.Exclusion:
+                (string without, bool? isAlone) = Exclusion(then);
+                return new(volume, WhatIfOutcome.StaysWritable,
+                    $"pauses about {ExcludeMs / 1000} s, then goes on{without}")
+                {
+                    IsAlone = isAlone,
+                };
+            default:
+                return Stops(after, "stops");
         }
-
-        if (then.CanServe)
-        {
-            return new(volume, WhatIfOutcome.StaysWritable, "stays writable");
-        }
-
-        if (then.Survival.GoesOn && Exclusion(then) is var (without, isAlone))
-        {
-            return new(volume, WhatIfOutcome.StaysWritable,
-                $"pauses about {ExcludeMs / 1000} s, then goes on{without}")
-            {
-                IsAlone = isAlone,
-            };
-        }
-
-        return Stops(after, "stops");
     }
 
     private static (string Text, bool? IsAlone) Exclusion(VolumeSituation then) =>
@@ -122,7 +119,7 @@ internal sealed class VolumeImpact(VolumeFacts before)
 
         // The controller counts replicas whose node is there; a writer needs them to have the data too.
         if (!then.CanRecover || _now.Replicas.Any(replica =>
-            replica.NodeView?.Id == lost && NextLoss.OfService(_now, replica) == LossOutcome.StandsStill))
+            replica.NodeView?.Id == lost && _now.EffectOfLosing(replica.Node) == AbsenceEffect.Standstill))
         {
             return new VolumeFateView(volume.Name, WhatIfOutcome.Stops,
                 "stops: the other replicas are not in sync, so the node that takes over could not write")

@@ -58,7 +58,8 @@ internal sealed class VolumeSituation
         // LINQ searches an array without allocating, and every cause searches these.
         Replicas = (ReplicaStanding[])[.. ids.Select(id =>
             new ReplicaStanding(facts, id, groups.Any(group => group.Replicas.Contains(id)), isSeen))];
-        Groups = (GroupStanding[])[.. groups.Select(group => new GroupStanding(group, Replicas))];
+        Groups = (GroupStanding[])[.. groups.Select(group => new GroupStanding(
+            [.. Replicas.Where(replica => group.Replicas.Contains(replica.Id))], group.WriteQuorum))];
     }
 
     public VolumeFacts Facts { get; }
@@ -95,7 +96,13 @@ internal sealed class VolumeSituation
     public IReadOnlyList<NodeView> Voters => field ??= [.. Facts.Nodes.Where(node => node.IsVoter)];
 
     /// <summary>Whether it can go on without the replicas that are away now.</summary>
-    public Survival Survival => field ??= Survival.Of(this);
+    public Survival Survival => field ??= Absence.Sudden(Facts.Nodes, going: null).SurvivalOf(Quorum);
+
+    public VolumeQuorum Quorum => field ??= new(Replicas, Groups, AttachedNode)
+    {
+        IsServed = Phase == VolumePhase.Serving, Degrade = Facts.Record.Degrade,
+        IsLatched = Facts.Record.IsLatched, HasLeader = IsCurrent,
+    };
 
     /// <summary>Whether the metadata is current and can be changed.</summary>
     public bool IsCurrent => Facts.MetadataAnswer;
@@ -133,6 +140,13 @@ internal sealed class VolumeSituation
     /// <summary>The nodes of the volume's replicas, and the node it is attached to.</summary>
     public IReadOnlyList<NodeView> Nodes => field ??= [.. Facts.Nodes.Where(node =>
         node.Standing != NodeStanding.Removed && (node.Name == AttachedNode || HasReplicaOn(node.Name)))];
+
+    /// <summary>Whether it could go on by an exclusion if it also lost a replica with its node.</summary>
+    public Survival SurvivalWithout(ReplicaStanding lost) =>
+        Absence.Sudden(Facts.Nodes, lost.Node).SurvivalOf(Quorum);
+
+    /// <summary>What happens to its I/O if it loses a node that is not its host; null for none.</summary>
+    public AbsenceEffect EffectOfLosing(string? node) => Absence.Sudden(Facts.Nodes, node).EffectOn(Quorum);
 
     /// <summary>Finds a node by name; null if the cluster has no such node.</summary>
     public NodeView? Node(string? name) => Facts.Nodes.FirstOrDefault(

@@ -2,7 +2,6 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
-using QuorumRule = Ublk.Replication.State.QuorumRule;
 
 namespace Ublk.Csi.Membership;
 
@@ -68,14 +67,11 @@ internal sealed class DrainPlan(
         return steps;
     }
 
-    // Enough for a write, and for the next attach.
-    private static int NeededBy(VolumeView volume)
-    {
-        int writing = volume.WriteQuorum;
-        int attaching = QuorumRule.RecoveryOf(volume.Replicas.Count(one => one.Decides), writing);
-        return volume is { Degrade: DegradePolicy.Auto, IsLatched: not true }
-            ? Math.Min(writing, attaching) : Math.Max(writing, attaching);
-    }
+    private Absence AbsenceOf(Member member) =>
+        new(cluster.Nodes, member.Name, _away.Contains, returns: false);
+
+    private QuorumLoss? LossOf(VolumeView volume, Member member) =>
+        AbsenceOf(member).Of(VolumeQuorum.Of(volume, cluster));
 
     private bool IsNeeded(Member member) => member.NeedsGuard && (!MayBeSpare(member, cluster) ||
         SnapshotsOn(member).Any(one => one.State == SnapshotState.AtRisk || HasLastCopyOn(one, member)));
@@ -175,7 +171,7 @@ internal sealed class DrainPlan(
         string advice = $"if its files are lost, run 'qublk node join - --replaces {member.Name}' in " +
             "its daemon's pod";
         if (VolumesOn(member).FirstOrDefault(volume => volume.IsChanging || volume.Snapshots?.AtRisk > 0 ||
-            !AreEnough(volume.Replicas.Where(IsFit), volume, member)) is { } needy)
+            LossOf(volume, member) is not null) is { } needy)
         {
             return $"volume {needy.Name} may need its old files; {advice}";
         }
@@ -196,19 +192,6 @@ internal sealed class DrainPlan(
 
     private bool IsDraining(Member member) => DrainsOf(member).Any(job => job.Stage == JobStage.Running);
 
-    private bool IsFit(ReplicaView replica) =>
-        replica.Decides && replica.IsSound() && !_away.Contains(replica.Node);
-
-    // The volume's next host is one of the nodes that stay, and must reach the replicas.
-    private bool AreEnough(IEnumerable<ReplicaView> fit, VolumeView volume, Member going) =>
-        HostsWithout(going).Select(host => fit.Count(one => host.Reaches(one.Node)))
-            .DefaultIfEmpty(fit.Count()).Max() >= NeededBy(volume);
-
-    private IEnumerable<NodeView> HostsWithout(Member going) =>
-        from one in members
-        where one.Name != going.Name && !one.View.IsWitness && !_away.Contains(one.Name)
-        select one.View;
-
     private MemberStep? WaitFor(VolumeView volume, Member member)
     {
         if (volume.IsChanging || volume.Replicas.Any(one => !one.IsWanted()))
@@ -216,20 +199,14 @@ internal sealed class DrainPlan(
             return new(member, $"the replicas of volume {volume.Name} are being changed");
         }
 
-        ReplicaView[] others = [.. volume.Replicas.Where(one => one.Node != member.Name)];
-        ReplicaView[] unfit = [.. others.Where(one => !IsFit(one))];
-        if (AreEnough(others.Where(IsFit), volume, member))
+        if (LossOf(volume, member) is not { } loss)
         {
             return null;
         }
 
-        string[] faults =
-        [
-            .. unfit.Select(one => WhyUnfit(one.Node)),
-            .. BrokenLinks.Between(HostsWithout(member), others.Where(IsFit).Select(one => one.Node)),
-        ];
-        if (faults.Length > 0)
+        if (!loss.IsUnavoidable)
         {
+            string[] faults = [.. loss.Away.Select(one => WhyUnfit(one.Node)), .. loss.Links];
             return new(member, $"volume {volume.Name} would lose its quorum, because {Phrase.And(faults)}");
         }
 
@@ -289,26 +266,22 @@ internal sealed class DrainPlan(
         };
 
     private bool HasSpareNode(VolumeView volume) => members.Any(one =>
-        one is { IsAway: false, View: { Standing: NodeStanding.Active, IsWitness: false } } &&
+        !one.IsAway && one.View.TakesWork() &&
         one.View.AllDisks().Any(disk => !disk.IsDraining) &&
         volume.Replicas.All(had => had.Node != one.Name || !had.IsWanted()));
 
     private string? MajorityObstacle(Member member)
     {
-        NodeView[] others =
-            [.. from one in members where one.View.IsVoter && one.Name != member.Name select one.View];
-        NodeView[] away = Array.FindAll(others, one => !one.Votes() || _away.Contains(one.Name));
-        NodeView[] left = [.. others.Except(away)];
-        if (!member.View.IsVoter || BrokenLinks.LeaveMajority(left, VoterPlan.Three))
+        if (AbsenceOf(member).OfMetadata() is not { } loss)
         {
             return null;
         }
 
         string[] faults =
         [
-            .. away.Select(
+            .. loss.Away.Select(
                 one => one.LogProblem is null ? WhyUnfit(one.Name) : $"node {one.Name} has no working log"),
-            .. BrokenLinks.Among(left),
+            .. loss.Links,
         ];
         if (faults.Length == 0 && members.Count >= VoterPlan.Three)
         {

@@ -36,6 +36,8 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
 
     private NodeView Target => facts.View.Nodes.First(node => node.Id == _roles.Target);
 
+    private Absence Loss => Absence.Sudden(facts.View.Nodes, Target.Name);
+
     private IEnumerable<VolumeRecord> Reached =>
         facts.State.Volumes.Where(volume => !DrillVolume.Is(volume) && !_scenario.IsRehearsal &&
         (volume.Name == request.Request.Volume || IsOfService(volume) || (_scenario.HitsNode &&
@@ -124,9 +126,8 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
             yield return Check("coordinator", "the fault spares the coordinator",
                 Unless(Target.Name != facts.View.Node,
                     $"node {Target.Name} cannot watch its own fault: give this command on another node"));
-            NodeView[] left = [.. nodes.Where(node => node.Votes() && node.Id != Target.Id)];
             yield return Check("voters", "the metadata keeps its majority",
-                Unless(!Target.IsVoter || BrokenLinks.LeaveMajority(left, VoterPlan.Three),
+                Unless(Loss.OfMetadata() is null,
                     $"the metadata would stop without node {Target.Name}: it needs three voters that work " +
                     "and reach each other"));
         }
@@ -159,7 +160,7 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
             [
                 .. Unless(_roles.Replicas.Count > _roles.WriteQuorum || _roles.Degrades || _roles.HitsWitness,
                     "this drill needs three active nodes, or two and a witness"),
-                .. Reached.Where(volume => LosesQuorum(volume) && !Excludes(volume))
+                .. Reached.Where(LosesQuorum)
                     .Select(volume => $"volume {volume.Name} would lose its quorum: {MendOf(volume).Line}"),
             ]);
         }
@@ -179,12 +180,16 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
     // Its clock dates no request, and its link may be slow.
     private bool IsWitness(string? node) => facts.View.Nodes.Any(one => one.Name == node && one.IsWitness);
 
-    private bool LosesQuorum(VolumeRecord volume) => volume.Attachment is not null &&
-        volume.Replicas.Count(replica => replica.Node != _roles.Target) <
-        volume.Configuration.Group.WriteQuorum;
+    private VolumeQuorum? QuorumOf(VolumeRecord volume) =>
+        facts.View.Volumes.FirstOrDefault(one => one.Id == volume.Id) is { Attachment: not null } view
+            ? VolumeQuorum.Of(view, facts.View) : null;
 
-    private bool Excludes(VolumeRecord volume) => _scenario.LosesReplica && LosesQuorum(volume) &&
-        volume.MayExclude && WriterNeeds.ShortageOf(volume, one => one.Node != _roles.Target) is null;
+    // Faults of other replicas fail the check of health, whose advice fits them.
+    private bool LosesQuorum(VolumeRecord volume) =>
+        QuorumOf(volume) is { } quorum && Loss.Of(quorum) is { IsUnavoidable: true };
+
+    private bool Excludes(VolumeRecord volume) => _scenario.LosesReplica &&
+        QuorumOf(volume) is { } quorum && Loss.EffectOn(quorum) == AbsenceEffect.Exclusion;
 
     private Advice MendOf(VolumeRecord volume) => volume switch
     {

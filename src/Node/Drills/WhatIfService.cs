@@ -31,6 +31,6 @@ internal sealed class WhatIfService
         ObservedCluster now = await _cluster.ReadAsync(cancellationToken);
         uint[] voters = [.. now.Nodes.Where(node => node.IsVoter).Select(node => node.Id)];
         return NodeLossForecast.Of(now, request.Without, lost => _cluster.Node.Control.Forecast(
-            now.CurrentState, voters, lost, node => now.ReportOf(node) is not null));
+            now.CurrentState, voters, lost, now.LeaderWithout(lost), node => now.ReportOf(node) is not null));
     }
 }

@@ -102,7 +102,7 @@ internal sealed class NodeService(
 
         // A removed node still votes until the others have taken its vote over, and may be stopped at once.
         NodeView view = observed.ViewOf(record);
-        if (view.IsReachable && new NodeAbsence(observed.Nodes, []).StopsWithout(view)
+        if (view.IsReachable && new PlannedStops(observed.Nodes, []).Without(view)
             .FirstOrDefault(stop => !stop.IsUnavoidable) is { } majority)
         {
             throw new CommandException(ExitCode.Busy,

@@ -157,8 +157,11 @@ internal sealed class ObservedCluster
         };
         LiveNode[] live =
             [.. Nodes.Select(node => ReportOf(node.Id)).OfType<NodeReport>().Select(LiveNode.Of)];
-        return FailoverForecast.Of(moment, live, options, lost);
+        return FailoverForecast.Of(moment, live, options, lost, LeaderWithout(lost));
     }
+
+    /// <summary>The voter that would lead if a node failed; null if none could.</summary>
+    public uint? LeaderWithout(uint lost) => Absence.Sudden(Nodes, _members[lost].Name).Leader?.Id;
 
     /// <summary>Explains the volumes of a view of this moment.</summary>
     public ExplainedVolume[] Explain(ClusterView view) =>
@@ -170,9 +173,9 @@ internal sealed class ObservedCluster
     public VolumeSituation[] Situations() =>
         [.. State.Volumes.Select(volume => new VolumeSituation(FactsOf(volume)))];
 
-    /// <inheritdoc cref="NodeAbsence.StopsWithout"/>
+    /// <inheritdoc cref="PlannedStops.Without"/>
     public Stop[] StopsWithout(NodeRecord node) =>
-        [.. new NodeAbsence(Nodes, Situations()).StopsWithout(ViewOf(node))];
+        [.. new PlannedStops(Nodes, Situations()).Without(ViewOf(node))];
 
     /// <summary>The attached node's report on a volume; null if it is detached or not reported.</summary>
     public AttachmentReport? AttachmentOf(VolumeRecord volume)
@@ -258,6 +261,7 @@ internal sealed class ObservedCluster
             IsVoter = _known.Voters.Contains(node.Address, StringComparer.Ordinal),
             LogProblem = report?.LogProblem ?? (lag is { LacksLog: true } ? Laggard.LogProblem : null),
             IsLagging = lag is { LacksState: true } ? true : null,
+            SlowSyncMs = report?.SlowSyncMs,
             IsLeader = _known.Leader == node.Address,
             IsWitness = node.IsWitness,
             Version = report?.Version,

@@ -183,15 +183,6 @@ public sealed class BrokenLinkTests
         Assert.Equal(1u, FailOver(5));
     }
 
-    [Fact]
-    public void TheForecastKnowsThatTwoVotersMustReachEachOther()
-    {
-        _ = _broken.Add(new(2, 3));
-        Pass(6000);
-        Assert.Null(ForecastWithout(1).Leader);
-        Assert.Equal(1u, ForecastWithout(2).Leader);
-    }
-
     [Theory]
     [InlineData("127.0.0.1:10809", "127.0.0.1:10809", 2)]
     [InlineData("a.example:10809", "e.example:10809", 2)]
@@ -261,7 +252,7 @@ public sealed class BrokenLinkTests
         {
             Leader = 1, BrokenLinks = _nodes[1].BrokenLinks,
         },
-        _nodes[1].LiveAt(_nowMs), new ControlOptions(), lost);
+        _nodes[1].LiveAt(_nowMs), new ControlOptions(), lost, nextLeader: 1);
 
     private void Pass(long ms)
     {

@@ -73,7 +73,8 @@ public sealed class PairControlTests
 
     private FailoverForecast ForecastOf(uint lost) => FailoverForecast.Of(
         new ControlMoment(_world.State, s_voters, Leads: true, 0, 0),
-        [.. _world.State.Nodes.Select(node => new LiveNode(BeatOf(node.Id), 0))], new ControlOptions(), lost);
+        [.. _world.State.Nodes.Select(node => new LiveNode(BeatOf(node.Id), 0))], new ControlOptions(), lost,
+        nextLeader: 1);
 
     // Time passes, and the given nodes send heartbeats.
     private List<ControlAction> Pass(long ms, params uint[] heard)

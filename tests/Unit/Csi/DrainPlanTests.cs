@@ -238,6 +238,15 @@ public sealed class DrainPlanTests
     }
 
     [Fact]
+    public void ANodeThatLagsIsNoSpare()
+    {
+        Cordon('a');
+        _volume = VolumeOn("abc", quorum: 3);
+        _members['d'] = _members['d'] with { View = _members['d'].View with { IsLagging = true } };
+        Assert.EndsWith("add a node", Plan('a'));
+    }
+
+    [Fact]
     public void ABrokenLinkBetweenTheOthersHoldsADrain()
     {
         const string Link = "because the link between nodes b and c is broken";
@@ -359,7 +368,11 @@ public sealed class DrainPlanTests
         };
 
     private List<MemberStep> Steps() => new DrainPlan(
-        FailoverPlanTests.ClusterOf([]) with { Leader = _leader, Volumes = [_volume], Jobs = _jobs },
+        FailoverPlanTests.ClusterOf([]) with
+        {
+            Leader = _leader, Nodes = [.. _members.Values.Select(one => one.View)], Volumes = [_volume],
+            Jobs = _jobs,
+        },
         [.. _members.Values], _staying, _snapshots, DateTimeOffset.UnixEpoch).Steps();
 
     private string Going() => string.Concat(from step in Steps() where step.MayGo select step.Member.Name);

@@ -37,17 +37,6 @@ public sealed class ForecastTests
     }
 
     [Fact]
-    public void NothingIsDecidedIfAnotherVoterIsDownAlready() =>
-        Assert.Null(Forecast(Live(2), Live(3)).Leader);
-
-    [Fact]
-    public void NothingIsDecidedIfAnotherVoterHasNoLog()
-    {
-        LiveNode failed = Live(1) with { Beat = Live(1).Beat with { LogFault = LogFault.Missing("log") } };
-        Assert.Null(Forecast(failed, Live(2), Live(3)).Leader);
-    }
-
-    [Fact]
     public void ARecentFailoverDelaysTheNext()
     {
         _cluster.Done(new AttachVolume("v", 3, 31, _cluster.State.Volume("v")!.Epoch, 0)
@@ -68,5 +57,5 @@ public sealed class ForecastTests
 
     private FailoverForecast Forecast(params LiveNode[] live) => FailoverForecast.Of(
         new ControlMoment(_cluster.State, [1, 2, 3], Leads: true, 0, NowMs) { Leader = 2 }, live,
-        new ControlOptions(), lost: 3);
+        new ControlOptions(), lost: 3, nextLeader: 2);
 }

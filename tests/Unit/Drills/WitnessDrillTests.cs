@@ -102,7 +102,7 @@ public sealed class WitnessDrillTests
     {
         var view = new ClusterView
         {
-            Node = "alpha", Version = "0.1.0", Nodes = story.Facts.Nodes, Jobs = [],
+            Node = "alpha", Leader = "alpha", Version = "0.1.0", Nodes = story.Facts.Nodes, Jobs = [],
             Volumes = [story.Facts.View with { Health = VolumeHealth.Healthy }],
         };
         var facts = new PrecheckFacts(

@@ -92,8 +92,9 @@ internal sealed class LargeCluster
     public WhatIfView Plan()
     {
         (ControlMoment moment, LiveNode[] live) = (Moment(), Live());
-        return NodeLossForecast.Of(
-            Snapshot(), without: null, lost => FailoverForecast.Of(moment, live, new ControlOptions(), lost));
+        ObservedCluster now = Snapshot();
+        return NodeLossForecast.Of(now, without: null,
+            lost => FailoverForecast.Of(moment, live, new ControlOptions(), lost, now.LeaderWithout(lost)));
     }
 
     public ControlMoment Moment() =>

@@ -109,7 +109,7 @@ internal static class ClusterSamples
     {
         (VolumePhase.Serving, 0) when s.NextLoss is { Excludes: true } => 1,
         (not VolumePhase.Serving, <= 0) when s.Survival.GoesOn =>
-            s.Survival.Left.All(lost => Survival.Of(s, lost).GoesOn) ? 1 : 0,
+            s.Survival.Left.All(lost => s.SurvivalWithout(lost).GoesOn) ? 1 : 0,
         (_, int spare) => spare,
     };
 
