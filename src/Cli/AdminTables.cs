@@ -469,6 +469,10 @@ internal static class AdminTables
         .Where(disk => disk.Problem is not null)
         .Select(disk => $"{disk.Title()} gets no new replicas ({disk.Problem})")
         .Prepend(node.LogProblem is { } problem ? $"node {node.Name} does not vote: {problem}" : null)
+        .Prepend(node.SlowSyncMs is { } ms
+            ? $"the disk under the data directory of node {node.Name} takes {ms} ms for a sync, so changes " +
+                "are slow, and an election may fail; relieve or replace that disk"
+            : null)
         .Concat((node.Unreached ?? []).Select(
             other => $"node {node.Name} does not reach node {other}, which is running; check the network"))
         .Prepend(node.Duplicate).OfType<string>();

@@ -149,9 +149,7 @@ internal sealed partial class ClusterMetadata
             _files.Begin();
         }
 
-        // No leader could repair an only voter, so it goes on with what it has, and reports the loss.
-        long appliedIndex = MarkOfLog()?.Index ?? 0;
-        long knownIndex = _heard.Voters.Count > 1 ? appliedIndex : 0;
+        var history = new LogHistory(MarkOfLog()?.Index ?? 0, _heard.Voters.Count);
         ulong seen = State.Revision;
         var machine = new ClusterLog(_newest);
         RaftLog log = await RaftLog.StartAsync(
@@ -163,7 +161,7 @@ internal sealed partial class ClusterMetadata
                     node => NodePorts.Normalize(node.Address) == _options.Address)?.Id ?? 1,
                 Listen = _options.ListenLog,
                 IsFirst = isFirst,
-                KnownIndex = knownIndex,
+                KnownIndex = history.RequiredIndex,
                 KnownVoters = [.. _heard.Voters.Where(address => address != _options.Address)
                     .Select(NodePorts.Log)],
                 Tls = _options.Tls,
@@ -173,7 +171,7 @@ internal sealed partial class ClusterMetadata
             },
             machine, cancellationToken);
         if (log.Voters.Count == 1 && IsAmong(log.Voters) && !isNew &&
-            (log.FoundIndex < appliedIndex || RaftStamp.IsCopy(_files.LogPath)))
+            history.MayHaveForgotten(log.FoundIndex, RaftStamp.IsCopy(_files.LogPath)))
         {
             await StopOldWorkAsync(log, machine, seen, cancellationToken);
         }

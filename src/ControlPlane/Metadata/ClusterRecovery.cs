@@ -65,7 +65,8 @@ internal static class ClusterRecovery
     /// The commands that stop all work. It may have ended in the lost commands, and would then act on a state
     /// that is long gone. Undo snapshots stay, because a lost command may have kept them.
     /// </summary>
-    public static IEnumerable<ClusterCommand> StopsOf(ClusterState state)
+    /// <param name="seen">A revision that the node has seen. No other state may get it again.</param>
+    public static IEnumerable<ClusterCommand> StopsOf(ClusterState state, ulong seen)
     {
         const string Result = "it was stopped, because the metadata was recovered; check the volumes with " +
             "'qublk status', and repeat its command if it is still needed";
@@ -76,6 +77,11 @@ internal static class ClusterRecovery
             from snapshot in volume.Snapshots
             where snapshot.ExpiresAt is not null
             select new ChangeExpiry(new(volume.Id, snapshot.Id), null, null));
+        if (seen > state.Revision)
+        {
+            ends = ends.Prepend(new SkipRevisions(seen));
+        }
+
         string[] volumes = [.. state.Volumes.Where(PauseRules.MayBeOverwritten).Select(volume => volume.Id)];
         return volumes is [] ? ends : ends.Append(new PauseVolumes(volumes));
     }
@@ -147,12 +153,7 @@ internal static class ClusterRecovery
         RaftLog log, ClusterLog machine, ulong seen, TimeProvider time, CancellationToken cancellationToken)
     {
         await AwaitLeadAsync(log, time, cancellationToken);
-        if (seen > machine.State.Revision)
-        {
-            await SkipAsync(log, machine, seen, cancellationToken);
-        }
-
-        foreach (ClusterCommand stop in StopsOf(machine.State))
+        foreach (ClusterCommand stop in StopsOf(machine.State, seen))
         {
             _ = await log.ProposeAsync(
                 CommandLevels.At(machine.State.Level, stop).Encode(), cancellationToken);
@@ -169,7 +170,13 @@ internal static class ClusterRecovery
         RaftLog log, ClusterLog machine, TimeProvider time, CancellationToken cancellationToken)
     {
         await AwaitLeadAsync(log, time, cancellationToken);
-        await SkipAsync(log, machine, machine.State.Revision + SkipRevisions.Farthest, cancellationToken);
+        ulong above = machine.State.Revision + SkipRevisions.Farthest;
+        byte[] skip = CommandLevels.At(machine.State.Level, new SkipRevisions(above)).Encode();
+        _ = await log.ProposeAsync(skip, cancellationToken);
+        if (machine.State.Cluster.Length > 0 && machine.State.Revision <= above)
+        {
+            throw new InvalidOperationException($"revision {machine.State.Revision} is not above {above}");
+        }
     }
 
     private static async Task AwaitLeadAsync(
@@ -187,16 +194,5 @@ internal static class ClusterRecovery
 
         // Once this node leads, the whole log gets applied.
         await log.BarrierAsync(cancellationToken);
-    }
-
-    private static async Task SkipAsync(
-        RaftLog log, ClusterLog machine, ulong above, CancellationToken cancellationToken)
-    {
-        byte[] skip = CommandLevels.At(machine.State.Level, new SkipRevisions(above)).Encode();
-        _ = await log.ProposeAsync(skip, cancellationToken);
-        if (machine.State.Cluster.Length > 0 && machine.State.Revision <= above)
-        {
-            throw new InvalidOperationException($"revision {machine.State.Revision} is not above {above}");
-        }
     }
 }

@@ -58,6 +58,9 @@ internal interface INodeMetadata : IClusterMetadata
     /// <param name="data">The node's data directory.</param>
     string? LogProblem(string data) => LogFault?.Describe(Voters.Count, Leader is not null, data);
 
+    /// <inheritdoc cref="SyncWatch.SlowSync"/>
+    TimeSpan? SlowSync { get; }
+
     /// <summary>Lets another voter lead, if this node does. Ends when it may be elected again.</summary>
     Task ResignAsync();
 }

@@ -61,6 +61,7 @@ internal sealed class LocalAgent(
             CertificateExpiresAt = credentials.Life.EndsAt,
             CertificateProblem = credentials.Problem,
             LogProblem = metadata.LogProblem(directory.Root),
+            SlowSyncMs = (int?)metadata.SlowSync?.TotalMilliseconds,
             Disk = directory.DiskFindings,
             Disks = disks,
             DiskProblem = disks is [var first, ..] && disks.All(one => one.Problem is not null)

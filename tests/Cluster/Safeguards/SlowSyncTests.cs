@@ -66,6 +66,7 @@ public sealed class SlowSyncTests
             foreach (TestNode node in slow)
             {
                 await node.UntilLoggedAsync("metadata-disk-slow");
+                await cluster.Beta.UntilPrintedAsync("status", $"data directory of node {node.Name} takes");
                 File.Delete(Beside(node, "slow"));
             }
 

@@ -8,6 +8,8 @@ internal sealed class MetadataCheck(World world) : Check
     private const string Changes = "metadata as changes", Whole = "metadata as a whole";
     private const string Joined = "failovers in one command", Raised = "level raised";
 
+    private readonly Dictionary<Cluster, ulong> _highest = [];
+
     /// <summary>What some histories must reach.</summary>
     public static string[] Paths { get; } = [Changes, Whole, Joined, Raised];
 
@@ -33,6 +35,14 @@ internal sealed class MetadataCheck(World world) : Check
             _ = world.Reached.Add(command is RaiseLevel ? Raised : Joined);
         }
 
+        // Nodes take a state only by its revision.
+        ulong revision = cluster.State.Revision;
+        if (revision <= _highest.GetValueOrDefault(cluster))
+        {
+            world.Fail("a revision names two states", $"{command.GetType().Name} gets {revision} again");
+        }
+
+        _highest[cluster] = revision;
         int needed = CommandLevels.IsNew(command) ? ClusterRules.Level : cluster.State.Level;
         if (cluster.Hosts.Find(host => host.IsMember && host.Level < needed) is { } older)
         {

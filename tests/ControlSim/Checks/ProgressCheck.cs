@@ -145,5 +145,6 @@ internal sealed class ProgressCheck : Check
         cluster.State.Nodes.Any(node => node.TakesData &&
             volume.Replicas.All(one => one.Node != node.Id || one.Id == leaving?.Name.Replica) &&
             node.Disks.Any(disk => !disk.IsDraining && DiskRecord.Suits(disk.Class, volume.Policies.Class) &&
-                cluster.HostOf(node.Id).Disk(disk.Name) is { Works: true, ForeignBytes: 0 }));
+                cluster.HostOf(node.Id).Disk(disk.Name) is { Works: true, ForeignBytes: 0 } place &&
+                (place.IsEncrypted || !EncryptionCheck.IsNeeded(cluster, volume))));
 }

@@ -13,10 +13,12 @@ internal sealed class Cluster
 
     private static readonly string s_secret = new('5', 64);
 
+    private bool _awaitsRepair;
+
     /// <param name="name">One letter, with which the names of its nodes begin.</param>
-    public Cluster(World world, string name, int nodes, bool hasWitness = false)
+    public Cluster(World world, string name, int nodes, bool hasWitness = false, bool encrypts = false)
     {
-        (World, Name) = (world, name);
+        (World, Name, Encrypts) = (world, name, encrypts);
         world.Clusters.Add(this);
         SharesBlocks = world.Random.Pick<bool?>([true, true, false, null]);
         EpochsKept = world.Random.OneIn(5) ? 2 : int.MaxValue;
@@ -45,6 +47,9 @@ internal sealed class Cluster
 
     /// <summary>Whether its filesystems have reflinks; null if some have.</summary>
     public bool? SharesBlocks { get; }
+
+    /// <summary>Whether most of its disks are encrypted.</summary>
+    public bool Encrypts { get; }
 
     /// <summary>How many epochs a replica remembers. It cannot tell what has changed since others.</summary>
     public int EpochsKept { get; }
@@ -115,20 +120,19 @@ internal sealed class Cluster
     /// <param name="isOnlyRestored">Whether the operator has restored its files, and left that out.</param>
     public void Recover(Host survivor, ClusterState old, bool isOnlyRestored = false)
     {
-        World.Trace?.Invoke($"  log {Name}: returns to revision {old.Revision} on {survivor.Name}");
-        Hosts.ForEach(host => host.Kill());
-        _ = Voters.RemoveAll(voter => voter != survivor);
-        States.Add(old);
+        ReturnTo(old, survivor);
         var skip = new SkipRevisions(old.Revision + SkipRevisions.Farthest);
         _ = Commit(isOnlyRestored ? skip : CommandLevels.At(State.Level, skip));
-        foreach (ClusterCommand stop in isOnlyRestored ? [] : ClusterRecovery.StopsOf(State))
-        {
-            _ = Commit(CommandLevels.At(State.Level, stop));
-        }
+        StartAlone(survivor, isOnlyRestored ? [] : ClusterRecovery.StopsOf(State, seen: 0));
+    }
 
-        Hosts.ForEach(host => host.Saved = State);
-        survivor.Start();
-        Elect();
+    /// <summary>Ends all daemons, and starts the only voter, whose log has lost its last entries.</summary>
+    public void FallBack(ClusterState old)
+    {
+        (Host voter, ulong seen) = (Voters.Single(), State.Revision);
+        ReturnTo(old, voter);
+        bool stops = new LogHistory((long)seen, Voters.Count).MayHaveForgotten((long)old.Revision, false);
+        StartAlone(voter, stops ? ClusterRecovery.StopsOf(State, seen) : []);
     }
 
     public bool MayLead(Host host) => host.Votes && IsMajority(voter => voter.Votes && host.Reaches(voter));
@@ -177,6 +181,7 @@ internal sealed class Cluster
         if (!ReferenceEquals(after, before))
         {
             States.Add(after);
+            Replicate(before);
             Apply(command, answer);
             World.Checks.ForEach(check => check.OnCommit(this, before, command));
             Committed.Raise();
@@ -189,6 +194,56 @@ internal sealed class Cluster
         }
 
         return answer;
+    }
+
+    private void ReturnTo(ClusterState old, Host survivor)
+    {
+        World.Trace?.Invoke($"  log {Name}: returns to revision {old.Revision} on {survivor.Name}");
+        Hosts.ForEach(host => host.Kill());
+        _ = Voters.RemoveAll(voter => voter != survivor);
+        Hosts.ForEach(host => host.LogRevision = null);
+        States.Add(old);
+    }
+
+    private void StartAlone(Host voter, IEnumerable<ClusterCommand> stops)
+    {
+        foreach (ClusterCommand stop in stops)
+        {
+            _ = Commit(CommandLevels.At(State.Level, stop));
+        }
+
+        Hosts.ForEach(host => host.Saved = State);
+        voter.Start();
+        Elect();
+    }
+
+    // A voter that hears the leader gets all that it lacks. The leader gives a new log to one that reports
+    // the loss of its own, if both others vote.
+    private void Replicate(ClusterState had)
+    {
+        if (Leader is not { } leader || !IsLedBy(leader))
+        {
+            return;
+        }
+
+        foreach (Host voter in Voters)
+        {
+            if (voter is { HasLostLog: true, IsUp: true } && leader.Host.Reaches(voter) &&
+                leader.Control.LogFaultOf(voter.Id) is { IsLost: true } &&
+                Voters.TrueForAll(other => other == voter || other.Votes))
+            {
+                voter.HasLostLog = false;
+            }
+
+            if (voter.Votes && leader.Host.Reaches(voter))
+            {
+                voter.LogRevision = null;
+            }
+            else if (!ReferenceEquals(had, State))
+            {
+                voter.LogRevision ??= had.Revision;
+            }
+        }
     }
 
     private void Apply(ClusterCommand command, CommandAnswer answer)
@@ -249,6 +304,28 @@ internal sealed class Cluster
                 .Where(daemon => daemon.RestsUntilMs <= World.NowMs)];
             Leader = candidates is [] ? null : World.Random.Pick(candidates);
             World.Trace?.Invoke($"  log {Name}: the leader is {Leader?.Host.Name ?? "nobody"}");
+        }
+
+        // Raft elects the longest log of a majority, so one voter that takes part must have all commits.
+        if (Leader is not null && !Voters.Exists(voter => voter is { Votes: true, LogRevision: null }))
+        {
+            World.Fail("commits are lost", $"{Leader.Host.Name} leads, and no voter beside it has them all");
+        }
+
+        Replicate(State);
+        if (Voters.Exists(voter => voter.HasLostLog) && !_awaitsRepair)
+        {
+            _awaitsRepair = true;
+            World.Time.After(VoterWatch.LostLogMs, () =>
+            {
+                _awaitsRepair = false;
+                Elect();
+            });
+        }
+
+        foreach (Host other in Hosts.Except(Voters))
+        {
+            (other.LogRevision, other.HasLostLog) = (null, false);
         }
 
         foreach (Daemon daemon in Daemons)

@@ -46,6 +46,17 @@ internal sealed class Host
     /// <summary>The revision at which <see cref="Silence"/> has stopped its log.</summary>
     public ulong SilentRevision { get; set; }
 
+    public long SilentSinceMs { get; set; }
+
+    /// <summary>The last commit in its log, if it is a voter; null if it has all.</summary>
+    public ulong? LogRevision { get; set; }
+
+    /// <summary>Whether its daemon has refused its log, so that it waits for a new one.</summary>
+    public bool HasLostLog { get; set; }
+
+    /// <summary>Whether it needs no repair to be a voter.</summary>
+    public bool CanVoteAgain => this is { IsLost: false, IsMember: true, LogRevision: not 0 };
+
     /// <summary>Whether it has the ublk driver.</summary>
     public bool HasDevices { get; set; } = true;
 
@@ -63,7 +74,7 @@ internal sealed class Host
     public bool IsUp => IsRunning && !IsCutOff;
 
     /// <summary>Whether its vote counts, if it is a voter.</summary>
-    public bool Votes => IsUp && !HasFailedLog && Silence is null;
+    public bool Votes => IsUp && !HasFailedLog && !HasLostLog && Silence is null;
 
     public bool IsMember => Cluster.State.Node(Id) is { IsMember: true };
 

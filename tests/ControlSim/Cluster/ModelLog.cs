@@ -17,6 +17,11 @@ internal sealed class ModelLog : INodeMetadata
         (_daemon, _cluster, _newest) = (daemon, daemon.Cluster, new NewestState(daemon.Host.Saved));
         Voters = [.. _cluster.Voters.Select(voter => voter.Address)];
         _gate = new LevelGate(this, daemon.Addresses, AskLevelAsync);
+
+        // The model numbers its entries by their revisions.
+        Host host = daemon.Host;
+        host.HasLostLog = host.LogRevision == 0 &&
+            new LogHistory((long)host.Saved.Revision, Voters.Count).RequiredIndex > 0;
     }
 
     public ClusterState State => _newest.State;
@@ -29,12 +34,26 @@ internal sealed class ModelLog : INodeMetadata
 
     public IReadOnlyList<string> Voters { get; private set; }
 
-    public LogFault? LogFault => _daemon.Host.HasFailedLog && _cluster.Voters.Contains(_daemon.Host)
-        ? new("its log cannot be written", IsLost: false) : null;
+    public LogFault? LogFault => _daemon.Host switch
+    {
+        var host when !_cluster.Voters.Contains(host) => null,
+        { HasLostLog: true } => new("its log has lost its entries", IsLost: true),
+        { HasFailedLog: true } => new("its log cannot be written", IsLost: false),
+        _ => null,
+    };
 
     public LogProgress? Progress => LogFault is not null || !_cluster.Voters.Contains(_daemon.Host) ? null
-        : new(
-            _daemon.Host.Silence is null ? State.Revision : _daemon.Host.SilentRevision, Leader is not null);
+        : new(AppliedRevision, Leader is not null);
+
+    public TimeSpan? SlowSync => null;
+
+    private ulong AppliedRevision => _daemon.Host switch
+    {
+        { Silence: null } => State.Revision,
+        { Silence: Silence.SlowLink } host => Math.Min(State.Revision, host.SilentRevision +
+            (ulong)((_cluster.World.NowMs - host.SilentSinceMs) / SilentFaults.EntryMs)),
+        var host => host.SilentRevision,
+    };
 
     private bool IsHung => _daemon.Host.Silence == Silence.HungLog;
 

@@ -11,10 +11,24 @@ internal sealed class SafetyTrial(Step step)
 
     private const int NoticeMs = 15_000, FailoverMs = 20_000;
 
+    // More than a slow link carries until the plans are asked.
+    private const int Changes = (NoticeMs / SilentFaults.EntryMs) + 2;
+
     private readonly Cluster _cluster = step.Cluster;
     private readonly World _world = step.World;
 
     public static Task RunAsync(Step step) => step.TryAsync(_ => new SafetyTrial(step).PlayAsync());
+
+    public static async Task ChangeAsync(Step step, int times)
+    {
+        for (int time = 0; time < times; time++)
+        {
+            _ = await step.CallAsync(VolumeApi.LabelVolume.For(step.Name), new()
+            {
+                Labels = new Dictionary<string, string>(StringComparer.Ordinal) { ["trial"] = $"{time}" },
+            });
+        }
+    }
 
     private async Task PlayAsync()
     {
@@ -26,9 +40,15 @@ internal sealed class SafetyTrial(Step step)
 
         // A node that has just returned is not judged yet.
         await _world.Time.DelayAsync(NoticeMs);
+        if (step.Random.OneIn(5))
+        {
+            await ZeroedLogTrial.PlayAsync(step);
+            return;
+        }
+
         Host silent = step.Random.Pick(_cluster.Hosts.Where(host => host.IsMember));
         step.Daemon = step.Random.Pick(_cluster.Daemons.Where(one => one.Host != silent));
-        _world.Watch(step.Random.Pick(SilentFaults.All).RunAsync(silent.Disks[0], lastsMs: 600_000));
+        _world.Watch(step.Random.Pick(SilentFaults.Lasting).RunAsync(silent.Disks[0], lastsMs: 600_000));
         if (step.Random.OneIn(3))
         {
             await FailOverUnwarnedAsync(silent);
@@ -38,14 +58,7 @@ internal sealed class SafetyTrial(Step step)
         await _world.Time.DelayAsync(2000);
 
         // Only a closed port shows without a change.
-        if (silent.Silence == Silence.HungLog || step.Random.OneIn(2))
-        {
-            _ = await step.CallAsync(VolumeApi.LabelVolume.For(step.Name), new()
-            {
-                Labels = new Dictionary<string, string>(StringComparer.Ordinal) { ["trial"] = "yes" },
-            });
-        }
-
+        await ChangeAsync(step, silent.Silence == Silence.ClosedLogPort ? step.Random.Next(2) : Changes);
         await _world.Time.DelayAsync(NoticeMs - 2000);
         await RequireShownAsync(silent);
         await StopWhatIsSafeAsync(silent);

@@ -3,19 +3,41 @@ namespace Ublk.ControlSim;
 /// <summary>A fault of a node's metadata that its daemon does not know of. Its heartbeats go on.</summary>
 internal enum Silence
 {
-    /// <summary>It learns nothing more, as with a hung disk or a link that is too slow.</summary>
+    /// <summary>It learns nothing more, as with a hung disk.</summary>
     HungLog,
     /// <summary>Its log hears no leader, but it takes the state from the other voters.</summary>
     ClosedLogPort,
+    /// <summary>Its log hears the leader, but needs seconds for each entry. Its state is current.</summary>
+    SlowLink,
 }
 
 internal static class SilentFaults
 {
-    public static Fault[] All { get; } = [Of(Silence.HungLog), Of(Silence.ClosedLogPort)];
+    /// <summary>What an entry takes on a slow link.</summary>
+    public const int EntryMs = 6000;
+
+    /// <summary>Those that last until somebody mends them.</summary>
+    public static Fault[] Lasting { get; } = [.. Enum.GetValues<Silence>().Select(Of)];
+
+    /// <summary>A power cut, after which a voter's log reads as zeros. Two would need a recovery.</summary>
+    public static Fault ZeroedLog { get; } = new("zero a log", disk =>
+    {
+        Host host = disk.Host;
+        host.Kill();
+        if (host.Cluster.Voters.Contains(host) && host.Cluster.Voters.Count(one => one.CanVoteAgain) == 3)
+        {
+            host.LogRevision = 0;
+        }
+
+        return host.Start;
+    });
+
+    public static Fault[] All { get; } = [.. Lasting, ZeroedLog];
 
     private static Fault Of(Silence kind) => Fault.Switch($"{kind}", (disk, isOn) =>
     {
         disk.Host.Silence = isOn ? kind : null;
         disk.Host.SilentRevision = disk.Host.Saved.Revision;
+        disk.Host.SilentSinceMs = disk.Host.Cluster.World.NowMs;
     }) with { Delays = true };
 }

@@ -174,7 +174,7 @@ internal sealed record Fault(string Name, Func<ModelDisk, Action?> Strike)
     private static Action? LoseNode(ModelDisk disk)
     {
         Cluster cluster = disk.Host.Cluster;
-        if (cluster.Voters.Count(one => one != disk.Host && one is { IsLost: false, IsMember: true }) >= 2 &&
+        if (cluster.Voters.Count(one => one != disk.Host && one.CanVoteAgain) >= 2 &&
             LeavesACopy(cluster, other => other.Host == disk.Host && !other.OutlivesHost))
         {
             disk.Host.Lose();

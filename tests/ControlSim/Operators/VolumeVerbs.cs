@@ -66,6 +66,9 @@ internal static class VolumeVerbs
     public static async Task CreateAsync(Step step)
     {
         int nodes = step.State.Nodes.Count(node => node.TakesReplicas);
+        int encrypted = step.State.Nodes.Count(node => node.TakesReplicas &&
+            node.Disks.Any(disk => step.Cluster.HostOf(node.Id).Disk(disk.Name).IsEncrypted));
+        nodes = encrypted > 0 ? encrypted : nodes;
         var request = new VolumeRequest
         {
             Name = FreeName(step), SizeBytes = 4 * Block.Bytes, HasChecksums = step.Random.OneIn(3),

@@ -84,9 +84,9 @@ internal sealed class History(World world, Profile profile)
     {
         for (int number = 0; number < profile.Clusters; number++)
         {
-            int nodes = profile.Clusters > 1 ? 3 : _random.Next(profile.LeastNodes, 6);
+            int nodes = profile.Clusters > 1 ? 3 : _random.Next(profile.LeastNodes, profile.MostNodes + 1);
             bool hasWitness = _random.OneIn(profile.WitnessOneIn);
-            var made = new Cluster(world, $"{(char)('a' + number)}", nodes, hasWitness);
+            var made = new Cluster(world, $"{(char)('a' + number)}", nodes, hasWitness, profile.Encrypts);
             if (_random.OneIn(4))
             {
                 _random.Pick(made.Hosts).Level = ClusterRules.PreviousLevel;
@@ -98,7 +98,9 @@ internal sealed class History(World world, Profile profile)
 
             foreach (NodeRecord node in made.State.Nodes.Where(one => !one.IsWitness && _random.OneIn(2)))
             {
-                var extra = new DiskRecord("extra", "/extra") { Class = _random.OneIn(4) ? null : "fast" };
+                string kind = made.Encrypts && !made.HostOf(node.Id).Disks[1].IsEncrypted && _random.OneIn(2)
+                    ? "plain" : "fast";
+                var extra = new DiskRecord("extra", "/extra") { Class = _random.OneIn(4) ? null : kind };
                 _ = made.Commit(new SetDisks(node.Id, node.Version, [.. node.Disks, extra]));
             }
 

@@ -70,6 +70,16 @@ internal sealed record Profile(string Name, Verb[] Verbs)
             PrepareAsync = FailoverVerbs.PrepareAsync, EndAsync = SafetyTrial.RunAsync, Subject = "Laggards",
             Faults = [.. Enumerable.Repeat(SilentFaults.All, 6).SelectMany(faults => faults)], LeastNodes = 4,
         },
+        new("encryption", [.. VolumeVerbs.Replicas, .. NodeVerbs.All, .. EncryptionCheck.Verbs])
+        {
+            OwnVerbs = [.. VolumeVerbs.Moves, .. EncryptionCheck.Verbs], Subject = "Encryption",
+            LeastNodes = 4, Encrypts = true,
+        },
+        new("only-voter", [.. VolumeVerbs.Replicas, .. VolumeVerbs.Attachments, .. SnapshotVerbs.All])
+        {
+            OwnVerbs = RecoveryVerbs.OfOnlyVoter, PrepareAsync = SnapshotVerbs.PrepareAsync,
+            Subject = "OnlyVoter", LeastNodes = 2, MostNodes = 2,
+        },
     ];
 
     /// <summary>The mistakes in the edits of this name are searched for in its histories.</summary>
@@ -84,6 +94,11 @@ internal sealed record Profile(string Name, Verb[] Verbs)
     public int Clusters { get; init; } = 1;
 
     public int LeastNodes { get; init; } = 3;
+
+    public int MostNodes { get; init; } = 5;
+
+    /// <inheritdoc cref="Cluster.Encrypts"/>
+    public bool Encrypts { get; init; }
 
     /// <summary>One in so many of its clusters has a witness.</summary>
     public int WitnessOneIn { get; init; } = 8;

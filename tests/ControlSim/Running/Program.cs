@@ -50,7 +50,8 @@ internal sealed class Program(string[] args)
         .Select(one => (Endpoint)one.GetValue(null)!).Where(route => route.Method != "GET")
         .Select(route => route.Name).Append(SnapshotCheck.Expiry).Concat(MetadataCheck.Paths)
         .Concat(FailoverCheck.Paths).Concat(ServiceCheck.Paths).Append(DrainCheck.Judged)
-        .Append(SafetyTrial.Stopped).Append(SafetyTrial.Unwarned)
+        .Append(SafetyTrial.Stopped).Append(SafetyTrial.Unwarned).Append(ZeroedLogTrial.Played)
+        .Concat(EncryptionCheck.Paths)
         .Union(
             Profile.All.SelectMany(one => one.Verbs.Concat(one.OwnVerbs)).Select(verb => verb.Name),
             StringComparer.Ordinal);

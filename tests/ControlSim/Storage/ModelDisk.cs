@@ -43,6 +43,8 @@ internal sealed class ModelDisk(Host host, string name)
 
     public bool SharesBlocks { get; set; } = host.Cluster.SharesBlocks ?? host.Cluster.World.Random.OneIn(2);
 
+    public bool IsEncrypted { get; } = host.Cluster.Encrypts && !host.Cluster.World.Random.OneIn(3);
+
     /// <summary>What other programs have stored on it.</summary>
     public long ForeignBytes
     {

@@ -197,6 +197,7 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
             Node = Host.Name, Name = disk.Name, Path = $"/{disk.Name}", State = disk.State,
             Problem = disk.Problem, FreeBytes = disk.IsReadable ? disk.FreeBytes : 0,
             TotalBytes = disk.IsReadable ? ModelDisk.TotalBytes : 0, PromisedBytes = PromisedOn(disk),
+            IsEncrypted = disk.IsReadable ? disk.IsEncrypted : null,
         })];
         return new NodeReport
         {
