@@ -1,3 +1,4 @@
+using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
@@ -95,6 +96,29 @@ public sealed class SlowSyncTests
             File.Delete(Beside(leader, "hung"));
             _ = await stuck;
             await TestCluster.UntilChangedAsync(leader);
+        });
+    }
+
+    [Fact]
+    public async Task AFollowerWhoseDiskHangsCostsNeitherTheLeaderNorACommand()
+    {
+        Assert.SkipUnless(File.Exists("/usr/bin/gcc"), "the slow disk needs gcc");
+        await using TestCluster cluster = await TestCluster.PrepareAsync(3);
+        await cluster.GuardAsync(async () =>
+        {
+            await StartAsync(cluster);
+            TestNode leader = await cluster.LeaderAsync();
+            TestNode hung = cluster.Nodes.First(node => node != leader);
+            await File.WriteAllTextAsync(Beside(hung, "hung"), "");
+            for (int count = 0; count < 40; count++)
+            {
+                await leader.DoAsync("token", "create");
+            }
+
+            await leader.UntilPrintedAsync("status", $"node {hung.Name} does not vote");
+            Assert.Equal(leader, await cluster.LeaderAsync(leader));
+            File.Delete(Beside(hung, "hung"));
+            await leader.UntilEventAsync(EventKinds.NodeCaughtUp);
         });
     }
 

@@ -100,10 +100,11 @@ public sealed class WitnessDrillTests
 
     private static string Refusal(PeerDrillRequest order, FactsBuilder story)
     {
+        DegradePolicy degrade = story.Facts.Record.Degrade;
         var view = new ClusterView
         {
             Node = "alpha", Leader = "alpha", Version = "0.1.0", Nodes = story.Facts.Nodes, Jobs = [],
-            Volumes = [story.Facts.View with { Health = VolumeHealth.Healthy }],
+            Volumes = [story.Facts.View with { Health = VolumeHealth.Healthy, Degrade = degrade }],
         };
         var facts = new PrecheckFacts(
             StateOf(story), view, [], new Dictionary<string, ClockOffset?>(StringComparer.Ordinal),
