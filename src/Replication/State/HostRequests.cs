@@ -48,6 +48,9 @@ internal struct HostRequest
     /// <summary>A source is filling the buffer, so the request cannot be answered now.</summary>
     public bool IsReading;
 
+    /// <summary>The place of that source.</summary>
+    public byte Source;
+
     /// <summary>The buffer is filled; the read only waits for a valid lease.</summary>
     public bool HasBytes;
 

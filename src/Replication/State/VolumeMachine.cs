@@ -265,6 +265,7 @@ public sealed partial class VolumeMachine
         }
 
         _writes.LeaveHungLocal();
+        _reads.LeaveSilentSources(now, _options.SourceLimit);
         _writes.CopyWhatIsWaitedFor();
         _writes.Pump(); // A replica that blocks the window may have reached the silence limit.
         Settle();

@@ -20,6 +20,10 @@ internal sealed class VolumeReads
     private readonly RangeIndex _reading;
     private readonly int _local;
 
+    // The peers whose grants have run out although the lease holds, and since when.
+    private readonly long[] _lapsedAt = new long[ReplicaMask.Places];
+    private ReplicaMask _lapsed;
+
     /// <summary>No reads yet.</summary>
     /// <param name="writes">Knows which ranges are without their quorum.</param>
     /// <param name="capacity">Most requests at once.</param>
@@ -87,6 +91,30 @@ internal sealed class VolumeReads
         for (int count = _waiting.Count; count > 0 && now < _replicas.LeaseUntil; count--)
         {
             Continue(_waiting.Dequeue(), now);
+        }
+    }
+
+    /// <summary>
+    /// Takes the reads from a peer that has stopped answering, as when its daemon hangs. Its connection may
+    /// stay open for ever, and only the end of its session frees their buffers.
+    /// </summary>
+    public void LeaveSilentSources(long now, long limit)
+    {
+        ReplicaMask lapsed = default;
+        foreach (int place in now < _replicas.LeaseUntil ? _replicas.Useful : default)
+        {
+            lapsed = lapsed.Set(place, place != _local && now >= _replicas.GrantedUntil(place));
+            _lapsedAt[place] = _lapsed.Has(place) ? _lapsedAt[place] : now;
+        }
+
+        _lapsed = lapsed;
+        foreach (int place in _replicas.Counting.Outside(lapsed).IsEmpty ? default : lapsed)
+        {
+            if (now - _lapsedAt[place] >= limit && IsReadFrom(place))
+            {
+                _writes.Leave(place, LinkStage.Behind);
+                _effects.LeaveStream(place, LeaveReason.TooSlow);
+            }
         }
     }
 
@@ -204,6 +232,7 @@ internal sealed class VolumeReads
         else if (source >= 0)
         {
             request.IsReading = true;
+            request.Source = (byte)source;
             _reading.Add(slot, 0, read.OffsetBytes, read.LengthBytes);
             if (isDirect)
             {
@@ -240,12 +269,26 @@ internal sealed class VolumeReads
         }
     }
 
-    // A replica that lags or has a backlog is already busy, and one with a full disk may not catch up. They
-    // are asked only if no other is left.
+    private bool IsReadFrom(int place)
+    {
+        for (int slot = 0; slot < _requests.Capacity; slot++)
+        {
+            if (_requests.IdAt(slot) != 0 && _requests[slot].IsReading && _requests[slot].Source == place)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    // A replica that lags or has a backlog is already busy, one with a full disk may not catch up, and one
+    // whose grant has run out may hang. They are asked only if no other is left.
     private int SourceFor(in BlockRequest read, ReplicaMask tried)
     {
         ReplicaMask full = _writes.OutOfRoom;
-        int source = _replicas.Counting.FirstOutside(tried | full | _writes.Flow.Backlogged, _local);
+        ReplicaMask busy = _lapsed | _writes.Flow.Backlogged;
+        int source = _replicas.Counting.FirstOutside(tried | full | busy, _local);
         source = source >= 0 ? source : _replicas.Counting.FirstOutside(tried | full, _local);
         source = source >= 0 || full.IsEmpty ? source : WhoHasAll(read).FirstOutside(tried, _local);
         return source >= 0

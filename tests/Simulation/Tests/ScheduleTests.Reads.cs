@@ -31,6 +31,18 @@ public sealed partial class ScheduleTests
         history.Pass(500);
     }
 
+    private static void AReadLeavesAPeerThatHangs(ClusterHistory history)
+    {
+        history.Serve(3);
+        history.Until(() => history.Volume!.Replicas.Counting.Count == 3);
+        history.WriteDone(1);
+        history.Freeze(0);
+        history.Read(1);
+        history.Pass(6000);
+        ClusterHistory.Expect(history.OpenCount == 0, "another replica has answered the read");
+        history.Thaw(0);
+    }
+
     // 0 serves before 2 has answered, and opens another session to it. Its request from the first session
     // arrives while 0 is frozen. 0 would resume reading before the grant of 2 expires.
     private static void AStaleSessionsRequestEndsNoGrant(ClusterHistory history)
