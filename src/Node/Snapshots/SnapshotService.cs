@@ -269,7 +269,9 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             // This node may not have seen the record yet, and another snapshot may have got the name.
             if ((await cluster.Metadata.ReadAsync()).Snapshot(one.Key) is { IsDeleted: false })
             {
-                await DeleteSnapshotAsync(one.Volume.Name, one.Record.Name, CancellationToken.None);
+                _ = await cluster.ExecuteAsync(new DeleteSnapshot(one.Key), CancellationToken.None);
+                await DeleteCopiesAsync(one, sparesRead: false, CancellationToken.None)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
 
@@ -345,11 +347,13 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
                 new DeleteSnapshot(found.Key) { Absent = absent }, cancellationToken);
         }
 
-        await ((Task)Task.WhenAll(found.Copies.Select(copy => cluster.Node.Rpcs.AskAsync(
-            copy.Node, SnapshotRpcs.Delete, new PeerDeleteRequest(copy.Stored.Id, sparesRead),
-            cancellationToken))))
+        await DeleteCopiesAsync(found, sparesRead, cancellationToken)
             .ConfigureAwait(isRecorded ? ConfigureAwaitOptions.SuppressThrowing : ConfigureAwaitOptions.None);
     }
+
+    private async Task DeleteCopiesAsync(FoundSnapshot found, bool sparesRead, CancellationToken ended) =>
+        await Task.WhenAll(found.Copies.Select(copy => cluster.Node.Rpcs.AskAsync(
+            copy.Node, SnapshotRpcs.Delete, new PeerDeleteRequest(copy.Stored.Id, sparesRead), ended)));
 
     // The replicas for which a deletion is not to wait, because too many records are waiting already.
     private static uint[]? AbsentOf(ObservedCluster observed, VolumeRecord volume)

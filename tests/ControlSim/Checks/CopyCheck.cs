@@ -100,5 +100,5 @@ internal sealed class CopyCheck(World world) : Check
     private static bool IsLastRightCopy(ModelReplica replica, ModelReplica[] others) =>
         Enumerable.Range(0, Block.Most).Any(block => replica.Blocks[block] is { IsRotten: false } &&
             others.All(one => one.Blocks[block] is { IsRotten: true }) &&
-            others.Any(one => one.Blocks[block]!.IsFound));
+            others.Any(one => one.Blocks[block]!.FoundBy == one.Name.Volume));
 }

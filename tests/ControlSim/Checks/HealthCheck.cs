@@ -65,7 +65,7 @@ internal sealed class HealthCheck(World world) : Check
     }
 
     private static bool HasKnownDamage(ModelReplica[] group) => Enumerable.Range(0, Block.Most).Any(block =>
-        group.Any(one => one.Blocks[block] is { IsFound: true }) &&
+        group.Any(one => one.Blocks[block]?.FoundBy == one.Name.Volume) &&
         group.Any(one => one.Blocks[block] is { IsRotten: false }));
 
     // All blocks are compared, but only one is read in the way that notices rot.

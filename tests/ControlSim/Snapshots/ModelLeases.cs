@@ -23,7 +23,9 @@ internal sealed class ModelLeases(Daemon daemon)
         routes.MapOrder(SnapshotRpcs.Discard, id =>
         {
             End(id);
-            return Store.DropAsync(id, EventKinds.SnapshotDeleted, "was discarded");
+            return daemon.Host.Disks.SelectMany(disk => disk.Images).Any(one => one.Id == id &&
+                one.Kept is { } kept && daemon.Log.State.Snapshot(kept.Key) is { IsDeleted: false })
+                ? Task.CompletedTask : Store.DropAsync(id, EventKinds.SnapshotDeleted, "was discarded");
         });
         routes.Map(SnapshotRpcs.Open, (id, _) => OpenAsync(one => one.Id == id, repairs: true));
         routes.Map(SnapshotRpcs.OpenCopy, (request, _) => OpenAsync(

@@ -16,8 +16,8 @@ internal sealed class Block(long stamp)
 
     public bool IsRotten { get; set; }
 
-    /// <summary>Whether a scrub has found its rot, and the metadata was told.</summary>
-    public bool IsFound { get; set; }
+    /// <summary>The volume whose scrub has recorded its rot. A clone may share the block.</summary>
+    public string? FoundBy { get; set; }
 
     public Block Copy() => new(stamp) { IsRotten = IsRotten };
 }

@@ -53,7 +53,7 @@ internal sealed class ModelScrub(ModelAttachment attachment)
         {
             await Daemon.Log.ReportDamageAsync(NullLogger.Instance, now, [found], []);
             bool isStored = Daemon.Cluster.State.VolumeWithId(now.Id)?.Damage?.Contains(found) == true;
-            Array.ForEach(left, block => block.IsFound |= isStored);
+            Array.ForEach(left, block => block.FoundBy = isStored ? now.Id : block.FoundBy);
         }
         else if (ended.IsClean)
         {

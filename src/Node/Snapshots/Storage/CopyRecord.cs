@@ -75,6 +75,9 @@ internal sealed record CopyRecord
         IsScheduled = IsScheduled, Group = Group,
     };
 
+    /// <summary>With the name that its volume has in a state.</summary>
+    public CopyRecord In(ClusterState state) => Of(state.VolumeWithId(Replica.Volume));
+
     /// <summary>The record with the name that its volume has now; null is a volume that is gone.</summary>
     public CopyRecord Of(VolumeRecord? volume) => this with { Volume = volume?.Name ?? Volume };
 

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Disks;
 using Ublk.Replication.Snapshots;
 using Ublk.Replication.Store;
 using Ublk.Uring.Native;
@@ -27,6 +28,8 @@ internal sealed record SnapshotFiles(string Folder, string Id)
     public string Side => PathOf("side");
 
     public string Record => PathOf("json");
+
+    public bool IsOn(NodeDisk disk) => Image.StartsWith(disk.Folder + '/', StringComparison.Ordinal);
 
     /// <summary>The directory of a replica's snapshots.</summary>
     public static string FolderOf(string image) => image + StoreFormat.SnapshotsEnding;

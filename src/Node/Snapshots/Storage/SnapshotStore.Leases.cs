@@ -69,7 +69,7 @@ internal sealed partial class SnapshotStore
             : throw new CommandException(ExitCode.Busy, $"its disk cannot be used: {disk.Health.Problem}");
         return await BeginAsync(new SnapshotLease
         {
-            Disk = disk, Files = copy.Files, Volume = Current(copy.Record).Volume,
+            Disk = disk, Files = copy.Files, Volume = copy.Record.In(host.Metadata.State).Volume,
             Replica = copy.Record.Replica,
             Image = repairs ? new RepairingImage(copy, image, nodes, host) : image,
             Facts = HoldFacts.Of(HexIds.NextText(), image, copy.Record.Mark) with

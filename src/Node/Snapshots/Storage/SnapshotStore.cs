@@ -116,7 +116,7 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
             is { Record.Method: SnapshotMethod.Reflink } nearest ? await nearest.TryOpenSoundAsync() : null;
 
     public async Task<SavedImage> OpenSoundAsync(SnapshotKey snapshot, NodeDisk disk) =>
-        await Required(copy => copy.Key == snapshot && IsOn(disk, copy.Files)).TryOpenSoundAsync() ??
+        await Required(copy => copy.Key == snapshot && copy.Files.IsOn(disk)).TryOpenSoundAsync() ??
         throw new CommandException(ExitCode.Failure, "its copy of the snapshot is damaged");
 
     public IReadOnlyDictionary<ReplicaName, long> OwnBytes() => Copies.GroupBy(copy => copy.Record.Replica)
@@ -234,7 +234,7 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
             Wake();
         }
 
-        CopyRecord record = Current(kept.Record);
+        CopyRecord record = kept.Record.In(host.Metadata.State);
         host.Tell(record.Volume, kind, $"snapshot {record} on node {NodeName} {what}");
     }
 
@@ -250,7 +250,7 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
         {
             return new SnapshotQuota(room, diskBytes, freeBytes,
             [
-                .. _kept.Values.Where(kept => IsOn(disk, kept.Files)).Select(kept => new SpaceUser(
+                .. _kept.Values.Where(kept => kept.Files.IsOn(disk)).Select(kept => new SpaceUser(
                     kept.Files.Id, kept.UseOfSpace(isRead: ReadersOf(kept.Files.Id).Any()),
                     kept.Record.TakenAt, kept.OwnBytes ?? 0)),
 
@@ -266,13 +266,10 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
             ])
             {
                 TitleOf = id => Array.Find(Copies, one => one.Files.Id == id) is { } copy
-                    ? $"{Current(copy.Record)}" : null,
+                    ? $"{copy.Record.In(host.Metadata.State)}" : null,
             };
         }
     }
-
-    private static bool IsOn(NodeDisk disk, SnapshotFiles files) =>
-        files.Image.StartsWith(disk.Folder + '/', StringComparison.Ordinal);
 
     private SerialQueue RecordsOf(NodeDisk disk) => _records.GetOrAdd(disk, _ => new());
 
@@ -285,7 +282,7 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
         {
             lock (_lock)
             {
-                foreach (KeptCopy copy in Copies.Where(one => IsOn(disk, one.Files)))
+                foreach (KeptCopy copy in Copies.Where(one => one.Files.IsOn(disk)))
                 {
                     _ = _kept.Remove(copy.Files.Id);
                 }
@@ -348,10 +345,15 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
         return ReportOf(copy);
     }
 
+    // A copy that this node has had recorded meanwhile is a snapshot, whatever has become of its command.
     private async Task DiscardAsync(string id)
     {
         await EndAsync(id, "its coordinator gave it up");
-        await DropAsync(id, EventKinds.SnapshotDeleted, "was deleted, because its command failed");
+        ClusterState state = host.Metadata.State;
+        if (!Array.Exists(Copies, one => one.Files.Id == id && state.Snapshot(one.Key)?.IsDeleted == false))
+        {
+            await DropAsync(id, EventKinds.SnapshotDeleted, "was deleted, because its command failed");
+        }
     }
 
     private Task DeleteAsync(PeerDeleteRequest request)
@@ -364,9 +366,6 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
                 : DropAsync(request.Id, EventKinds.SnapshotDeleted, "was deleted");
         }
     }
-
-    private CopyRecord Current(CopyRecord record) =>
-        record.Of(host.Metadata.State.VolumeWithId(record.Replica.Volume));
 
     private KeptCopy Required(Predicate<KeptCopy> isWanted) => Array.Find(Copies, isWanted) ??
         throw new CommandException(ExitCode.NotFound, "the snapshot was deleted meanwhile");
