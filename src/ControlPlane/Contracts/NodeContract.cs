@@ -83,6 +83,12 @@ internal sealed record NodeView
     /// <summary>True if it misses changes of the metadata, and so gets no new work; else absent.</summary>
     public bool? IsLagging { get; init; }
 
+    /// <summary>
+    /// True if this voter has not heard the leader or got its last change yet; else absent. No other voter
+    /// may be stopped meanwhile.
+    /// </summary>
+    public bool? IsCatchingUp { get; init; }
+
     /// <summary>Milliseconds of a sync of this voter's metadata, if that is too slow; else absent.</summary>
     public int? SlowSyncMs { get; init; }
 

@@ -44,6 +44,10 @@ internal static class NodeRpcs
     public static Rpc<Nothing, TrustReport> Trust { get; } =
         new("v1/node/trust", s_json.Nothing, s_json.TrustReport);
 
+    /// <summary>Writes to each disk, and answers when the node's report tells which of them work.</summary>
+    public static Rpc<Nothing, Nothing> TryDisks { get; } =
+        new("v1/node/try-disks", s_json.Nothing, s_json.Nothing) { Limit = s_long / 6 };
+
     /// <summary>Does nothing.</summary>
     public static Rpc<Nothing, Nothing> Ping { get; } = new("v1/node/ping", s_json.Nothing, s_json.Nothing);
 

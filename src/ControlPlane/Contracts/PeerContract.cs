@@ -286,6 +286,9 @@ internal sealed record NodeReport
     /// <inheritdoc cref="NodeView.LogProblem"/>
     public string? LogProblem { get; init; }
 
+    /// <inheritdoc cref="Heartbeat.Log"/>
+    public LogProgress? Log { get; init; }
+
     /// <inheritdoc cref="NodeView.SlowSyncMs"/>
     public int? SlowSyncMs { get; init; }
 

@@ -36,7 +36,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
 
     private StuckHosts Stuck => field ??= new StuckHosts(_watch, options);
 
-    private LeadHandover Handover => field ??= new LeadHandover(self, _watch, Links);
+    private LeadHandover Handover => field ??= new LeadHandover(self, _watch, Links, options);
 
     /// <inheritdoc cref="LinkWatch.Broken"/>
     public IReadOnlyList<NodeLink> BrokenLinks => Links.Broken;
@@ -128,19 +128,19 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         }
 
         List<ControlNote> notes = [.. ReturnsIn(moment), .. Links.TakeNotes(moment), .. ofProgress];
+        if (Handover.Decide(moment) is { } why)
+        {
+            string own = moment.State.Node(self)?.Name ?? $"{self}";
+            notes.Add(new ControlNote(EventKinds.MetadataResigned, own, why));
+            return new([], notes) { Resigns = true };
+        }
+
         if (!moment.Leads || !_watch.IsSteady)
         {
             _told.Clear();
             _pathless.Clear();
             Stuck.Clear();
             return notes.Count == 0 ? ControlPlan.Empty : new ControlPlan([], notes);
-        }
-
-        if (Handover.Decide(moment) is { } why)
-        {
-            string own = moment.State.Node(self)!.Name;
-            notes.Add(new ControlNote(EventKinds.MetadataResigned, own, why));
-            return new([], notes) { Resigns = true };
         }
 
         var actions = new List<ControlAction>();

@@ -51,6 +51,9 @@ internal sealed record ControlOptions
     /// </summary>
     public int StuckHostMs { get; init; } = 15_000;
 
+    /// <summary>The same for a host that has not even learned of the failover.</summary>
+    public int DeafHostMs { get; init; } = 3000;
+
     /// <summary>
     /// How long a host has neither a lease nor a leader before it stops a volume's users: 5 s by default, by
     /// when the others have failed the volume over if they can.

@@ -13,6 +13,9 @@ internal sealed class HostChoice(NodeWatch watch)
     // Among nodes of equal rank, those that were unreachable within this time are chosen last.
     private const int SteadyMs = 60_000;
 
+    // A disk that has been busy for so long may hang, which would cost the volume a second failover.
+    private const int LongSyncMs = 1000;
+
     // Counted once for each list of volumes, because a lost host's volumes are all placed at once. Those
     // that a node is about to get do not count, or the volumes of one application would be parted.
     private IReadOnlyList<VolumeRecord>? _counted;
@@ -77,6 +80,7 @@ internal sealed class HostChoice(NodeWatch watch)
         IReadOnlyList<int> inSync = watch.BeatOf(attachment.Node)?.Of(volume)?.InSync ?? [];
         ranked = fit
             .OrderBy(node => failed.Contains(node.Id))
+            .ThenBy(node => watch.BeatOf(node.Id)?.Log?.SyncingMs >= LongSyncMs)
             .ThenByDescending(node => HasPath(volume, node.Id))
             .ThenBy(node => volume.Replicas.Count(
                 replica => watch.IsThere(replica.Node, nowMs) && !Reaches(node, replica)))

@@ -7,7 +7,7 @@ namespace Ublk.ControlPlane.Control;
 /// Decides when the metadata leader resigns. It asks the nodes directly for failovers and jobs, so a node
 /// behind a broken link is neither lost nor of any use to it. Has no clock.
 /// </summary>
-internal sealed class LeadHandover(uint self, NodeWatch nodes, LinkWatch links)
+internal sealed class LeadHandover(uint self, NodeWatch nodes, LinkWatch links, ControlOptions options)
 {
     // After an hour without a resignation, the pause is the shortest again.
     private const long QuietMs = 3_600_000;
@@ -16,9 +16,26 @@ internal sealed class LeadHandover(uint self, NodeWatch nodes, LinkWatch links)
     private static readonly Backoff s_backoff = new(TimeSpan.FromSeconds(10), TimeSpan.FromSeconds(1280));
 
     private (int Count, long AtMs) _last;
+    private long? _deafSinceMs;
 
-    /// <summary>Why this node, which leads, resigns now; null if it does not.</summary>
+    /// <summary>Why this node resigns now; null if it does not, or does not lead.</summary>
     public string? Decide(ControlMoment moment)
+    {
+        bool isDeaf = moment.Leads && !nodes.IsSteady;
+        _deafSinceMs = isDeaf ? _deafSinceMs ?? moment.NowMs : null;
+
+        // Its log goes on, so nobody else would be elected. Any other voter is better.
+        if (moment.NowMs - _deafSinceMs >= options.BrokenLinkMs)
+        {
+            _deafSinceMs = null;
+            return $"node {moment.State.Node(self)?.Name} gives up the lead of the metadata, because it " +
+                "gets no heartbeats from the other voters; check that all three of its ports are open";
+        }
+
+        return moment.Leads && !isDeaf ? DecideByLinks(moment) : null;
+    }
+
+    private string? DecideByLinks(ControlMoment moment)
     {
         long nowMs = moment.NowMs;
         int count = nowMs - _last.AtMs < QuietMs ? _last.Count : 0;

@@ -17,6 +17,9 @@ internal sealed class ProgressWatch(uint self, NodeWatch nodes, LinkWatch links,
     private ulong _newestRevision;
     private ulong _dueRevision;
 
+    // Since when no follower can call the leader; null if one can.
+    private long? _uncalledSinceMs;
+
     public IReadOnlyList<Laggard> Laggards { get; private set; } = [];
 
     /// <summary>Advances time, after the watches of nodes and links.</summary>
@@ -33,6 +36,9 @@ internal sealed class ProgressWatch(uint self, NodeWatch nodes, LinkWatch links,
             _dueRevision = _recent.Dequeue().Revision;
         }
 
+        bool isUncalled = moment.Leader is not null && moment.Voters.Count > 1 && moment.Voters.All(
+            voter => voter == moment.Leader || nodes.BeatOf(voter)?.Log?.CannotCallLeader == true);
+        _uncalledSinceMs = isUncalled ? _uncalledSinceMs ?? moment.NowMs : null;
         Laggards = [.. moment.State.Nodes.Select(node => LagOf(node, moment)).OfType<Laggard>()];
     }
 
@@ -74,8 +80,14 @@ internal sealed class ProgressWatch(uint self, NodeWatch nodes, LinkWatch links,
             return null;
         }
 
+        if (log?.SyncingMs >= options.LagMs)
+        {
+            return new Laggard(node.Id, LacksState: true, LacksLog: true);
+        }
+
         bool lacksState = beat.Revision < _dueRevision;
         bool lacksLog = hasLostLeader || (log?.Revision < _dueRevision && !isExcused);
+        lacksLog |= node.Id == moment.Leader && moment.NowMs - _uncalledSinceMs >= options.LagMs;
         return lacksState || lacksLog ? new Laggard(node.Id, lacksState, lacksLog) : null;
     }
 

@@ -69,7 +69,8 @@ internal sealed class StuckHosts(NodeWatch watch, ControlOptions options)
             _stuck[volume.Id] = (host, nowMs);
         }
 
-        if (nowMs - _stuck[volume.Id].SinceMs < options.StuckHostMs)
+        int limitMs = IsDeaf(host, volume) ? options.DeafHostMs : options.StuckHostMs;
+        if (nowMs - _stuck[volume.Id].SinceMs < limitMs)
         {
             return false;
         }
@@ -78,8 +79,10 @@ internal sealed class StuckHosts(NodeWatch watch, ControlOptions options)
         return true;
     }
 
-    // A host that has not learned of the failover reports nothing of the volume.
     private bool GetsNowhere(uint host, VolumeRecord volume) =>
-        _reported.GetValueOrDefault(host)?.Contains(volume.Name) == true ||
+        _reported.GetValueOrDefault(host)?.Contains(volume.Name) == true || IsDeaf(host, volume);
+
+    // A host that has not learned of the failover reports nothing of the volume.
+    private bool IsDeaf(uint host, VolumeRecord volume) =>
         watch.BeatOf(host)?.Revision < volume.Failovers?.Revision;
 }

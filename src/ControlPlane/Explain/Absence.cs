@@ -47,6 +47,9 @@ internal sealed record QuorumLoss(IReadOnlyList<ReplicaStanding> Away, IReadOnly
 internal sealed class Absence(
     IReadOnlyList<NodeView> nodes, string? going, Func<string, bool> isAway, bool returns)
 {
+    // Nobody decides on a failure, so a voter that is about to catch up need not hold it up.
+    private bool IsSudden { get; init; }
+
     /// <summary>The voter that would lead; null if the metadata would have no majority.</summary>
     public NodeView? Leader => Candidates()
         .OrderBy(voter => (voter.Unreached?.Count(other => other != going) ?? 0, !voter.IsLeader))
@@ -54,7 +57,7 @@ internal sealed class Absence(
 
     /// <summary>A failure. Nodes in maintenance count for as long as they work.</summary>
     public static Absence Sudden(IReadOnlyList<NodeView> nodes, string? going) =>
-        new(nodes, going, _ => false, returns: true);
+        new(nodes, going, _ => false, returns: true) { IsSudden = true };
 
     /// <summary>A restart. Nodes in maintenance do not count.</summary>
     public static Absence Planned(IReadOnlyList<NodeView> nodes, string going) => new(
@@ -120,10 +123,12 @@ internal sealed class Absence(
 
     private bool Stays(string node) => node != going && !isAway(node);
 
-    private bool Counts(ReplicaStanding replica) =>
-        Stays(replica.Node) && (returns ? replica.IsInSync : replica.View?.IsSound() == true);
+    // An idle writer does not notice a disk that has failed.
+    private bool Counts(ReplicaStanding replica) => Stays(replica.Node) && replica.Disk?.IsDead() != true &&
+        (returns ? replica.IsInSync : replica.View?.IsSound() == true);
 
-    private NodeView[] WorkingVoters() => [.. nodes.Where(node => node.Votes() && Stays(node.Name))];
+    private NodeView[] WorkingVoters() =>
+        [.. nodes.Where(node => node.Votes() && Stays(node.Name) && (IsSudden || node.IsCatchingUp is null))];
 
     private IEnumerable<NodeView> Candidates()
     {
@@ -132,7 +137,9 @@ internal sealed class Absence(
         return working.Where(voter => working.Count(other => voter.Reaches(other.Name)) >= majority);
     }
 
-    private IEnumerable<NodeView> Hosts() => nodes.Where(node => node.TakesWork() && Stays(node.Name));
+    // Nodes that are only cordoned now will be needed if this one never returns.
+    private IEnumerable<NodeView> Hosts() => nodes.Where(node => Stays(node.Name) &&
+        (returns ? node.TakesWork() : node is { IsReachable: true, IsWitness: false }));
 
     private string[] LinksOf(VolumeQuorum volume) =>
     [

@@ -54,6 +54,7 @@ internal sealed class PlannedStops(IReadOnlyList<NodeView> nodes, IReadOnlyList<
     {
         { MaintenanceSince: not null } => "is in maintenance",
         { LogProblem: not null } => "has no working log",
+        { IsCatchingUp: true } => "has not caught up with the leader",
         _ => "does not answer",
     };
 
@@ -62,6 +63,11 @@ internal sealed class PlannedStops(IReadOnlyList<NodeView> nodes, IReadOnlyList<
         if (replica.NodeView?.MaintenanceSince is not null)
         {
             return "is in maintenance";
+        }
+
+        if (replica is { IsInSync: true, Decides: true })
+        {
+            return "lies on a disk that has failed";
         }
 
         return replica.Decides ? "is not in sync" : "does not vote again yet";

@@ -2,6 +2,7 @@ using System.Net;
 using System.Security.Cryptography;
 using Microsoft.Extensions.Logging;
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Raft;
 using Ublk.Uring;
 using Ublk.Wire;
@@ -15,7 +16,7 @@ namespace Ublk.ControlPlane.Metadata;
 internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
 {
     private static readonly TimeSpan s_keepPeriod = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_diskTestPeriod = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_diskTestPeriod = TimeSpan.FromSeconds(5);
     private static readonly Backoff s_backoff = new(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(2));
 
     private readonly ClusterMetadataOptions _options;
@@ -28,12 +29,13 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
         new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _ending = new();
     private readonly Lock _writing = new();
-    private readonly SyncWatch _syncs = new();
+    private readonly SyncWatch _syncs;
     private readonly List<Task> _running = [];
     private volatile Heard _heard;
     private volatile Named _named = new([], []);
     private MetadataView? _kept;
     private long _keptAt;
+    private long _testedAt;
     private volatile bool _cannotKeep;
     private int _isDisposed;
 
@@ -43,6 +45,7 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
         _peers = peers;
         _files = files;
         _time = options.Time;
+        _syncs = new SyncWatch(_time);
         _logger = options.Logger;
         _kept = files.ReadViewIfSound() ?? options.Fetched;
         _newest = new NewestState(_kept?.State ?? ClusterState.Empty, Reach);
@@ -90,6 +93,13 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
             return null;
         }
     }
+
+    public LogProgress? Progress => LogRevision is { } revision && _part is { } part
+        ? new(revision, Leader is not null)
+        {
+            SyncingMs = (long)_syncs.Pending.TotalMilliseconds, CannotCallLeader = part.Log.CannotCallLeader,
+        }
+        : null;
 
     /// <summary>How long a sync takes, if this is a voter whose disk is too slow; otherwise null.</summary>
     public TimeSpan? SlowSync => IsVoter ? _syncs.SlowSync : null;
@@ -278,15 +288,17 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
                 kept.Applied == view.Applied &&
                 kept.Voters.SequenceEqual(view.Voters, StringComparer.Ordinal);
 
-            // Without a leader nothing changes, and a slow disk may be the reason.
-            bool testsDisk = IsVoter &&
-                (_syncs.IsInDoubt || (Leader is null && _time.GetElapsedTime(_keptAt) >= s_diskTestPeriod));
-            if ((!isKept || testsDisk) && view.State.Cluster.Length + view.Voters.Count > 0)
+            if (!isKept && view.State.Cluster.Length + view.Voters.Count > 0)
             {
-                long began = _time.GetTimestamp();
-                _files.WriteView(view);
-                _syncs.RecordSave(_time.GetElapsedTime(began));
-                (_kept, _keptAt) = (view, _time.GetTimestamp());
+                _syncs.Save(() => _files.WriteView(view));
+                _kept = view;
+                _keptAt = _testedAt = _time.GetTimestamp();
+            }
+            else if (IsVoter && (_syncs.IsInDoubt || _time.GetElapsedTime(_testedAt) >= s_diskTestPeriod))
+            {
+                // While nothing changes, nothing else would show that the disk is slow or hangs.
+                _testedAt = _time.GetTimestamp();
+                _syncs.Sync(() => _files.TouchView(_time.GetUtcNow()));
             }
         }
     }

@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -57,6 +58,9 @@ internal interface INodeMetadata : IClusterMetadata
     /// <summary>The fault of the log as a message with its remedy; null for none.</summary>
     /// <param name="data">The node's data directory.</param>
     string? LogProblem(string data) => LogFault?.Describe(Voters.Count, Leader is not null, data);
+
+    /// <summary>Null unless it is a voter whose log runs.</summary>
+    LogProgress? Progress { get; }
 
     /// <inheritdoc cref="SyncWatch.SlowSync"/>
     TimeSpan? SlowSync { get; }

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Microsoft.Win32.SafeHandles;
 using Ublk.Common;
 using Ublk.ControlPlane.Raft;
 
@@ -84,6 +85,15 @@ internal sealed class MetadataFiles(string root)
         {
             return null;
         }
+    }
+
+    /// <summary>Makes the least durable write: a new date for the saved state. Blocks.</summary>
+    public void TouchView(DateTimeOffset now)
+    {
+        using SafeFileHandle file =
+            File.OpenHandle(ViewPath, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+        File.SetLastWriteTimeUtc(file, now.UtcDateTime);
+        RandomAccess.FlushToDisk(file);
     }
 
     /// <summary>Caches a view.</summary>

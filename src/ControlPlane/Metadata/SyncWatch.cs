@@ -1,7 +1,7 @@
 namespace Ublk.ControlPlane.Metadata;
 
-/// <summary>Judges the disk under a node's metadata by how long its saves of the state take.</summary>
-internal sealed class SyncWatch
+/// <summary>Judges the disk under a node's metadata by how long its syncs take. Any thread.</summary>
+internal sealed class SyncWatch(TimeProvider time)
 {
     // A save syncs its file and its directory.
     private const int SyncsOfSave = 2;
@@ -15,6 +15,7 @@ internal sealed class SyncWatch
     private readonly Lock _lock = new();
     private TimeSpan _last;
     private int _slowSaves;
+    private long? _beganAt;
 
     /// <summary>Whether the last save was slow, so that another one should follow.</summary>
     public bool IsInDoubt => Volatile.Read(ref _slowSaves) > 0;
@@ -31,12 +32,43 @@ internal sealed class SyncWatch
         }
     }
 
-    public void RecordSave(TimeSpan duration)
+    /// <summary>For how long the disk has been busy with the present work; zero if there is none.</summary>
+    public TimeSpan Pending
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _beganAt is { } began ? time.GetElapsedTime(began) : TimeSpan.Zero;
+            }
+        }
+    }
+
+    /// <summary>Times a save of the state. Blocks.</summary>
+    public void Save(Action save) => Time(save, SyncsOfSave);
+
+    /// <summary>Times a single sync. Blocks.</summary>
+    public void Sync(Action sync) => Time(sync, syncs: 1);
+
+    private void Time(Action work, int syncs)
     {
         lock (_lock)
         {
-            _last = duration / SyncsOfSave;
-            _slowSaves = _last < s_slowSync ? 0 : Math.Min(_slowSaves + 1, SlowSaves);
+            _beganAt = time.GetTimestamp();
+        }
+
+        try
+        {
+            work();
+        }
+        finally
+        {
+            lock (_lock)
+            {
+                _last = time.GetElapsedTime(_beganAt!.Value) / syncs;
+                _slowSaves = _last < s_slowSync ? 0 : Math.Min(_slowSaves + 1, SlowSaves);
+                _beganAt = null;
+            }
         }
     }
 }

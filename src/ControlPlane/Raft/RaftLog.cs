@@ -26,6 +26,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
     private readonly RaftCluster _raft;
     private readonly RaftTransport _transport;
     private readonly FollowerCalls _followers;
+    private readonly LeaderCheck _leaderCheck;
     private readonly AsyncReaderWriterLock _gate = new();
     private readonly TaskCompletionSource<RaftException> _faulted =
         new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -64,6 +65,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
         };
         _raft.LeaderChanged += OnLeaderChanged;
         _followers = new FollowerCalls(_raft, _wal, voters, options.Time);
+        _leaderCheck = new LeaderCheck(_transport, options.Time);
         _wal.Backlogged = StartRound;
     }
 
@@ -75,6 +77,9 @@ internal sealed partial class RaftLog : IAsyncDisposable
 
     /// <summary>The leader; null while this voter knows none.</summary>
     public EndPoint? Leader => _raft.Leader?.EndPoint;
+
+    /// <summary>Whether this voter hears a leader that it cannot call.</summary>
+    public bool CannotCallLeader => _leaderCheck.Unanswered is { } silent && silent.Equals(Leader);
 
     /// <summary>Whether this voter takes proposals now.</summary>
     public bool IsLeader => _fault is null && !LeadershipToken().IsCancellationRequested;
@@ -132,10 +137,7 @@ internal sealed partial class RaftLog : IAsyncDisposable
             }
 
             await log._raft.StartAsync(cancellationToken);
-            var keepAlive = new KeepAlive(log._raft, log._wal, log._transport, options.Time);
-            log._watching = Task.WhenAll(log.WatchAsync(), Background.WatchAsync(
-                "heartbeats of the metadata's log", keepAlive.RunAsync(log.Leading, log._ending.Token),
-                log._ending.Token));
+            log._watching = log.RunLoopsAsync();
             return log;
         }
         catch (Exception failure)
@@ -186,6 +188,18 @@ internal sealed partial class RaftLog : IAsyncDisposable
             log._ending.Dispose();
             log._voters.Dispose();
         }
+    }
+
+    private Task RunLoopsAsync()
+    {
+        CancellationToken ending = _ending.Token;
+        EndPoint? OtherLeader() => _raft.Leader is { IsRemote: true } leader ? leader.EndPoint : null;
+        var keepAlive = new KeepAlive(_raft, _wal, _transport, _options.Time);
+        return Task.WhenAll(
+            WatchAsync(),
+            Background.WatchAsync(
+                "heartbeats of the metadata's log", keepAlive.RunAsync(Leading, ending), ending),
+            Background.WatchAsync("calls of the leader", _leaderCheck.RunAsync(OtherLeader, ending), ending));
     }
 
     // Runs under the library's lock for term changes, so the term is the new leader's.

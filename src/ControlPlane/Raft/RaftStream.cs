@@ -7,7 +7,7 @@ namespace Ublk.ControlPlane.Raft;
 internal abstract class RaftStream(Stream inner) : Stream
 {
     // The library's kinds of requests, in the pinned version.
-    protected const byte AppendEntries = 4, InstallSnapshot = 5, GetMetadata = 6;
+    public const byte AppendEntries = 4, InstallSnapshot = 5, GetMetadata = 6;
 
     public override bool CanRead => true;
 

@@ -14,8 +14,8 @@ internal sealed class RequestStream(RaftTransport transport, EndPoint voter, Dia
     // Leaves most of the limit for the answer to a probe, which may need a handshake first.
     private static readonly TimeSpan s_probePause = TimeSpan.FromMilliseconds(300);
 
+    private readonly VoterProbe _probe = new(transport, voter, time);
     private Socket _socket = dialed.Socket;
-    private RequestStream? _probing;
     private bool _hasRead;
 
     // Whether the voter stores the request: entries or a snapshot.
@@ -82,7 +82,7 @@ internal sealed class RequestStream(RaftTransport transport, EndPoint voter, Dia
     {
         if (disposing)
         {
-            _probing?.Dispose();
+            _probe.Dispose();
         }
 
         base.Dispose(disposing);
@@ -101,7 +101,7 @@ internal sealed class RequestStream(RaftTransport transport, EndPoint voter, Dia
         await reply.WaitAtMostAsync(TransferLeft() + s_probePause, time);
         long arrivedAt = time.GetTimestamp();
         while (!reply.IsCompleted && !transport.IsStalled(voter) && transport.WaitsForDisks() &&
-            await AnswersAsync(late.Token))
+            await _probe.AnswersAsync(late.Token))
         {
             // Otherwise each of the rounds that are queued for a hung disk would take that long.
             if (time.GetElapsedTime(arrivedAt) >= RaftLogOptions.DiskLimit)
@@ -112,31 +112,5 @@ internal sealed class RequestStream(RaftTransport transport, EndPoint voter, Dia
             late.CancelAfter(transport.LimitOf(voter));
             await reply.WaitAtMostAsync(s_probePause, time);
         }
-    }
-
-    private async Task<bool> AnswersAsync(CancellationToken cancellationToken)
-    {
-        Task<int> probe = ProbeAsync(cancellationToken);
-        await ((Task)probe).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (probe.IsCompletedSuccessfully && await probe > 0)
-        {
-            return true;
-        }
-
-        if (Interlocked.Exchange(ref _probing, null) is { } broken)
-        {
-            await broken.DisposeAsync();
-        }
-
-        return false;
-    }
-
-    // The library answers this request without a lock and without its disk, in a few bytes.
-    private async Task<int> ProbeAsync(CancellationToken cancellationToken)
-    {
-        _probing ??= new RequestStream(
-            transport, voter, await transport.DialAsync(voter, cancellationToken), time);
-        await _probing.WriteAsync(new[] { GetMetadata }, cancellationToken);
-        return await _probing.ReadAsync(new byte[64], cancellationToken);
     }
 }

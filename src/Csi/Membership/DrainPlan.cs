@@ -277,12 +277,7 @@ internal sealed class DrainPlan(
             return null;
         }
 
-        string[] faults =
-        [
-            .. loss.Away.Select(
-                one => one.LogProblem is null ? WhyUnfit(one.Name) : $"node {one.Name} has no working log"),
-            .. loss.Links,
-        ];
+        string[] faults = [.. loss.Away.Select(WhyAway), .. loss.Links];
         if (faults.Length == 0 && members.Count >= VoterPlan.Three)
         {
             return "the metadata is still getting its third voter";
@@ -304,6 +299,14 @@ internal sealed class DrainPlan(
         member.Guard == GuardState.Yielding && member.SinceTurn > s_turn &&
         members.Any(one => one is { IsCordoned: true, Guard: GuardState.Holding })
             ? "the cordoned nodes take turns" : null;
+
+    private string WhyAway(NodeView voter) => voter switch
+    {
+        { LogProblem: not null } => $"node {voter.Name} has no working log",
+        { IsCatchingUp: true } when !_away.Contains(voter.Name) =>
+            $"node {voter.Name} has not caught up with the leader",
+        _ => WhyUnfit(voter.Name),
+    };
 
     private string WhyUnfit(string node) => members.FirstOrDefault(one => one.Name == node) switch
     {

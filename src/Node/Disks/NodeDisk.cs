@@ -112,6 +112,16 @@ internal sealed class NodeDisk(
         }
     }
 
+    /// <summary>Writes to it, and ends when its health tells the outcome.</summary>
+    public async Task TryAsync()
+    {
+        if (!IsHung)
+        {
+            Task check = Task.Run(() => Check(isDoubted: true, waits: true));
+            await check.WaitAtMostAsync(s_hangLimit * 1.05, time);
+        }
+    }
+
     /// <summary>What it holds now; or what it held before, if it is slow to tell.</summary>
     /// <param name="isBrief">Whether <see cref="RecentSurvey"/> will do.</param>
     public async Task<DiskSurvey> SurveyAsync(bool isBrief)

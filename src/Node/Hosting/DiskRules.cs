@@ -69,7 +69,7 @@ internal static class DiskRules
     /// <param name="slowestUs">The time of the slowest but one in a hundred.</param>
     public static CheckReport Votes(double medianUs, double slowestUs)
     {
-        string detail = $"a durable write takes up to {slowestUs / 1000:0.0} ms; a voter must answer in 1 s";
+        string detail = $"a durable write takes up to {slowestUs / 1000:0.0} ms; a vote needs two in 1 s";
         if (medianUs >= TooLateUs)
         {
             return new("votes", Failed, detail, "use a faster disk");

@@ -144,7 +144,7 @@ internal sealed class RunningNode : IClusterNode, IAsyncDisposable
             .Select(disk => disk.Name).ToArray() is [_, ..] bad ? bad : null,
         Reopenings = _host.Replicas.Reopenings,
         LogFault = Metadata.LogFault,
-        Log = Metadata.LogRevision is { } revision ? new(revision, Metadata.Leader is not null) : null,
+        Log = Metadata.Progress,
         Heard = Control.Heard(),
         NvmePaths = Heartbeat.VolumesOf(_host.Nvme.Report()),
         Volumes = held,

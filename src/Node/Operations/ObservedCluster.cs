@@ -261,6 +261,7 @@ internal sealed class ObservedCluster
             IsVoter = _known.Voters.Contains(node.Address, StringComparer.Ordinal),
             LogProblem = report?.LogProblem ?? (lag is { LacksLog: true } ? Laggard.LogProblem : null),
             IsLagging = lag is { LacksState: true } ? true : null,
+            IsCatchingUp = lag is not { LacksLog: true } && IsCatchingUp(node, report?.Log) ? true : null,
             SlowSyncMs = report?.SlowSyncMs,
             IsLeader = _known.Leader == node.Address,
             IsWitness = node.IsWitness,
@@ -312,6 +313,12 @@ internal sealed class ObservedCluster
 
     public int SoundIn(VolumeRecord volume, GroupRecord group) =>
         ReplicasOf(volume).Count(view => group.Replicas.Contains(view.Id) && view.IsSound());
+
+    // Behind a broken link a voter still votes for the third one, which the plans know from the link.
+    private bool IsCatchingUp(NodeRecord node, LogProgress? log) =>
+        log is not null && (!log.HasLeader || log.Revision < State.Revision) &&
+        State.Nodes.LastOrDefault(one => one.Address == _known.Leader) is { } leader &&
+        !BrokenLinks.Contains(NodeLink.Of(node.Id, leader.Id));
 
     private DiskView ViewOf(NodeRecord node, DiskRecord disk, NodeReport? report)
     {

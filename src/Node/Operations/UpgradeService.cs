@@ -11,6 +11,8 @@ namespace Ublk.Node.Operations;
 internal sealed class UpgradeService(
     ClusterAccess cluster, ClusterService status, JobRegistry jobs, TimeProvider time)
 {
+    private readonly StopSurvey _survey = new(cluster, time);
+
     public void Map(AdminRoutes routes)
     {
         routes.Map(NodeApi.PlanUpgrade, call => PlanUpgradeAsync(call.Ended));
@@ -21,8 +23,7 @@ internal sealed class UpgradeService(
     public async Task<UpgradeView> PlanUpgradeAsync(CancellationToken cancellationToken)
     {
         (ClusterState state, string? leader) = await cluster.NewestAsync(cancellationToken);
-        ObservedCluster now = await cluster.ObserveAsync(
-            state, leader, _ => true, QueryTimeout.Long, cancellationToken);
+        ObservedCluster now = await _survey.TakeAsync(state, leader, cancellationToken);
         WhatIfView losses = NodeLossForecast.Of(
             now, without: null,
             lost => now.ForecastWithout(lost, now.CurrentState, cluster.Node.Control.Options));
@@ -64,8 +65,7 @@ internal sealed class UpgradeService(
     private async Task<Stop[]> StopsWithoutAsync(
         ClusterState state, NodeRecord node, CancellationToken cancellationToken)
     {
-        ObservedCluster now = await cluster.ObserveAsync(
-            state, cluster.Metadata.Leader, _ => true, QueryTimeout.Long, cancellationToken);
+        ObservedCluster now = await _survey.TakeAsync(state, cluster.Metadata.Leader, cancellationToken);
         return now.StopsWithout(node);
     }
 

@@ -41,6 +41,8 @@ internal sealed class LocalAgent(
             Array.Find(volumes.All, one => one.Name == request.Volume)?.Scrubber.Stop();
             return Task.CompletedTask;
         });
+        routes.MapOrder(
+            NodeRpcs.TryDisks, _ => Task.WhenAll(replicas.Disks.All.Select(one => one.TryAsync())));
         routes.Map(NodeRpcs.Renew, RenewAsync);
         routes.Map(NodeRpcs.Trust, (_, _) => Task.FromResult(credentials.Report()));
     }
@@ -61,6 +63,7 @@ internal sealed class LocalAgent(
             CertificateExpiresAt = credentials.Life.EndsAt,
             CertificateProblem = credentials.Problem,
             LogProblem = metadata.LogProblem(directory.Root),
+            Log = metadata.Progress,
             SlowSyncMs = (int?)metadata.SlowSync?.TotalMilliseconds,
             Disk = directory.DiskFindings,
             Disks = disks,

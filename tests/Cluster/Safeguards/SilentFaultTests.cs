@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Ublk.ControlPlane.Contracts;
+using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
@@ -27,8 +28,8 @@ public sealed class SilentFaultTests
             await TestCluster.UntilInSyncAsync(beta, "db");
 
             await log.FreezeAsync();
-            await TestCluster.UntilChangedAsync(beta);
             await beta.UntilPrintedAsync("status", "node alpha does not vote");
+            await TestCluster.UntilChangedAsync(beta);
             await TestCluster.UntilChangedAsync(delta);
             (await beta.AskAsync("node", "maintain", "gamma")).Refused(6, "would lose its majority");
             await delta.KillAsync();
@@ -49,9 +50,64 @@ public sealed class SilentFaultTests
         await leader.UntilEventAsync(EventKinds.NodeLags);
         (await leader.AskAsync("node", "maintain", leader.Name)).Refused(6, "would lose its majority");
 
+        // Its next daemon is not judged yet, but has not heard the leader either.
+        await cluster.Nodes[deaf].TerminateAsync();
+        await cluster.Nodes[deaf].StartAsync();
+        (await leader.AskAsync("node", "maintain", leader.Name)).Refused(6, "would lose its majority");
+
         await cluster.Network.AcceptInputAsync(deaf);
         await leader.UntilEventAsync(EventKinds.NodeCaughtUp);
     });
+
+    [Fact]
+    public Task ALeaderWhoseLogTakesNoCallsDoesNotCount() => ApartAsync(nodes: 3, test: async cluster =>
+    {
+        TestNode leader = await cluster.LeaderAsync();
+        await cluster.Network.DropInputAsync(cluster.Nodes.ToList().IndexOf(leader), "tcp dport 7452");
+        await leader.UntilPrintedAsync("status", $"node {leader.Name} does not vote");
+    });
+
+    [Fact]
+    public Task ALeaderThatGetsNoHeartbeatsGivesWay() => ApartAsync(nodes: 3, test: async cluster =>
+    {
+        TestNode leader = await cluster.LeaderAsync();
+        await cluster.Network.DropInputAsync(cluster.Nodes.ToList().IndexOf(leader), "tcp dport 7451");
+        await leader.UntilLoggedAsync("gets no heartbeats from the other voters");
+        await TestCluster.UntilChangedAsync(cluster.Nodes.First(node => node != leader));
+    });
+
+    [Fact]
+    public async Task NoMaintenanceReliesOnAnIdleDiskThatHangs()
+    {
+        Assert.SkipUnless(Signals.IsRoot, "mounts need root");
+        await using TestCluster cluster = await TestCluster.PrepareAsync(3);
+        TestDisk replicas = cluster.MountPoint(cluster.Beta, "data/replicas");
+        await cluster.GuardAsync(async () =>
+        {
+            await replicas.MountAsync("ext4", 256);
+            await cluster.JoinAsync(3);
+            await cluster.Alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 1 << 20 });
+            await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
+            await replicas.FreezeAsync();
+            (await cluster.Alpha.AskAsync("node", "maintain", "gamma")).Refused(6, "would lose its quorum");
+        });
+    }
+
+    [Fact]
+    public async Task AReadDoesNotWaitForAHungDaemon()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(4);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode host = cluster.Nodes[3];
+            byte[] bytes = await host.ServeFullAsync("db", 2, "alpha", "beta", "gamma");
+            await TestCluster.UntilInSyncAsync(host, "db");
+            cluster.Alpha.Freeze();
+            AdminRequests.AreSame(bytes, await host.BytesAsync("db").WaitAsync(Wait.Limit));
+            cluster.Alpha.Thaw();
+            await TestCluster.UntilInSyncAsync(host, "db");
+        });
+    }
 
     // Its heartbeats are short, and the changes long.
     [Fact]

@@ -142,7 +142,7 @@ internal sealed class Cluster
     /// <summary>The leader's host, or a voter that passes requests on to it; null for neither.</summary>
     public Host? WayToLeader(Host from) => Leader is { Time.IsDead: false } leader && IsLedBy(leader)
         ? Voters.Prepend(leader.Host)
-            .FirstOrDefault(way => way.IsUp && from.Reaches(way) && way.Reaches(leader.Host))
+            .FirstOrDefault(way => way.IsUp && from.Calls(way) && way.Calls(leader.Host))
         : null;
 
     public void Resign(Daemon daemon)

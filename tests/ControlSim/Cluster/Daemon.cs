@@ -260,7 +260,8 @@ internal sealed class Daemon : IClusterHost, IClusterNode
 
     private void Tell(string voter, Heartbeat beat)
     {
-        if (Cluster.HostAt(voter).Daemon is { Time.IsRunning: true } peer)
+        if (Cluster.HostAt(voter).Daemon is { Time.IsRunning: true } peer &&
+            (peer == this || peer.Host.Silence != Silence.ClosedPeerPort))
         {
             Network.Send(peer, () => peer.Control.Hear(beat), isHeartbeat: true);
         }

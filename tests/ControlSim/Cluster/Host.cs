@@ -74,12 +74,18 @@ internal sealed class Host
     public bool IsUp => IsRunning && !IsCutOff;
 
     /// <summary>Whether its vote counts, if it is a voter.</summary>
-    public bool Votes => IsUp && !HasFailedLog && !HasLostLog && Silence is null;
+    public bool Votes => IsUp && !HasFailedLog && !HasLostLog && HasWorkingLog;
+
+    public bool HasWorkingLog => Silence is null or ControlSim.Silence.ClosedPeerPort;
 
     public bool IsMember => Cluster.State.Node(Id) is { IsMember: true };
 
     public bool Reaches(Host other) => other == this ||
         !(IsCutOff || other.IsCutOff || Unreached.Contains(other) || other.Unreached.Contains(this));
+
+    /// <summary>Whether its requests and heartbeats arrive at another host.</summary>
+    public bool Calls(Host other) =>
+        other == this || (Reaches(other) && other.Silence != ControlSim.Silence.ClosedPeerPort);
 
     public ModelDisk Disk(string name) => Disks[name == DiskRecord.FirstName ? 0 : 1];
 

@@ -43,13 +43,16 @@ internal sealed class ModelLog : INodeMetadata
     };
 
     public LogProgress? Progress => LogFault is not null || !_cluster.Voters.Contains(_daemon.Host) ? null
-        : new(AppliedRevision, Leader is not null);
+        : new(AppliedRevision, Leader is not null)
+        {
+            SyncingMs = IsHung ? _cluster.World.NowMs - _daemon.Host.SilentSinceMs - SilentFaults.TouchMs : 0,
+        };
 
     public TimeSpan? SlowSync => null;
 
     private ulong AppliedRevision => _daemon.Host switch
     {
-        { Silence: null } => State.Revision,
+        { HasWorkingLog: true } => State.Revision,
         { Silence: Silence.SlowLink } host => Math.Min(State.Revision, host.SilentRevision +
             (ulong)((_cluster.World.NowMs - host.SilentSinceMs) / SilentFaults.EntryMs)),
         var host => host.SilentRevision,

@@ -67,7 +67,7 @@ internal sealed class ModelNetwork(Daemon own) : IRpcClient
 
         var reply = new TaskCompletionSource<T>();
         var abandoned = new CancellationTokenSource();
-        Daemon? peer = own.Host.Reaches(to) && !Breaks(to) ? to.Daemon : null;
+        Daemon? peer = own.Host.Calls(to) && !Breaks(to) ? to.Daemon : null;
         CancellationTokenRegistration cancelling = cancellationToken.Register(() =>
         {
             Abandon();
@@ -75,7 +75,7 @@ internal sealed class ModelNetwork(Daemon own) : IRpcClient
         });
         if (peer is null)
         {
-            own.Time.After(own.Host.Reaches(to) ? 2 : Math.Min(limitMs, ConnectMs), GiveUp);
+            own.Time.After(own.Host.Calls(to) ? 2 : Math.Min(limitMs, ConnectMs), GiveUp);
             return reply.Task;
         }
 

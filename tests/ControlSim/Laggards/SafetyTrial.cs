@@ -57,10 +57,19 @@ internal sealed class SafetyTrial(Step step)
 
         await _world.Time.DelayAsync(2000);
 
-        // Only a closed port shows without a change.
-        await ChangeAsync(step, silent.Silence == Silence.ClosedLogPort ? step.Random.Next(2) : Changes);
+        // The other faults of a voter show without a change.
+        bool needsChanges = silent.Silence == Silence.SlowLink || !_cluster.Voters.Contains(silent);
+        await ChangeAsync(step, needsChanges ? Changes : step.Random.Next(2));
         await _world.Time.DelayAsync(NoticeMs - 2000);
         await RequireShownAsync(silent);
+
+        // As in a rolling upgrade: the cluster has not judged the new daemon yet.
+        if (silent.Silence == Silence.ClosedLogPort && step.Random.OneIn(2))
+        {
+            await Fault.Stop.RunAsync(silent.Disks[0], lastsMs: 100);
+            await _world.Time.DelayAsync(2000);
+        }
+
         await StopWhatIsSafeAsync(silent);
     }
 
@@ -113,8 +122,7 @@ internal sealed class SafetyTrial(Step step)
         dead.Kill();
         _cluster.Stir();
 
-        // The first heir has its time, and an election may come before each attempt.
-        await _world.Time.DelayAsync(2 * FailoverMs);
+        await _world.Time.DelayAsync(FailoverMs);
         RequireServed(moving, dead);
     }
 
@@ -124,6 +132,7 @@ internal sealed class SafetyTrial(Step step)
             volume is { Failover: FailoverPolicy.Auto, Failovers: null, Sharing: null } &&
             volume is { Attachment.IsTemporary: false, IsChanging: false } && HostOf(volume.Id) == from &&
             WriterNeeds.ShortageOfAll(volume, one => one.Node != from.Id &&
+                (one.Node != silent.Id || silent.Silence != Silence.ClosedPeerPort) &&
                 _cluster.Find(volume, one) is { } replica && CopyCheck.IsSound(replica)) is null &&
             _cluster.Hosts.Exists(host => host != from && host != silent && host.HasDevices &&
                 step.State.Node(host.Id) is { TakesData: true })),

@@ -9,12 +9,17 @@ internal enum Silence
     ClosedLogPort,
     /// <summary>Its log hears the leader, but needs seconds for each entry. Its state is current.</summary>
     SlowLink,
+    /// <summary>It gets no heartbeats and no requests, but its log works.</summary>
+    ClosedPeerPort,
 }
 
 internal static class SilentFaults
 {
     /// <summary>What an entry takes on a slow link.</summary>
     public const int EntryMs = 6000;
+
+    /// <summary>The longest time until an idle voter writes to its disk.</summary>
+    public const int TouchMs = 5000;
 
     /// <summary>Those that last until somebody mends them.</summary>
     public static Fault[] Lasting { get; } = [.. Enum.GetValues<Silence>().Select(Of)];
@@ -32,7 +37,9 @@ internal static class SilentFaults
         return host.Start;
     });
 
-    public static Fault[] All { get; } = [.. Lasting, ZeroedLog];
+    /// <summary>Those that strike among commands. The checks know no links of one direction.</summary>
+    public static Fault[] All { get; } =
+        [Of(Silence.HungLog), Of(Silence.ClosedLogPort), Of(Silence.SlowLink), ZeroedLog];
 
     private static Fault Of(Silence kind) => Fault.Switch($"{kind}", (disk, isOn) =>
     {

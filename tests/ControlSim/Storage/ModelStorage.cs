@@ -34,6 +34,13 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
     public void Map(RpcRoutes routes)
     {
         routes.Map(NodeRpcs.Report, (only, _) => Task.FromResult(daemon.Work.AddTo(Report(only))));
+        routes.MapOrder(NodeRpcs.TryDisks, async _ =>
+        {
+            while (Disks.Any(disk => disk is { HungSinceMs: not null, IsReadable: true }))
+            {
+                await daemon.Time.DelayAsync(500);
+            }
+        });
         routes.Map(NodeRpcs.MakeReplica, MakeAsync);
         routes.MapOrder(NodeRpcs.MakeSpace, async request =>
         {
@@ -210,6 +217,7 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
             HasDevices = Host.HasDevices, NvmePaths = daemon.Volumes.NvmePaths,
             Control = daemon.Control.Notes, Laggards = daemon.Control.Laggards,
             BrokenLinks = daemon.Control.BrokenLinks, LogProblem = daemon.Log.LogFault?.Problem,
+            Log = daemon.Log.Progress,
             Attachments = [.. daemon.Volumes.All.Where(one => only is null || one.Id == only.Volume)
                 .Select(one => one.Report())],
             Replicas = [.. StatusesOf(only)],

@@ -39,6 +39,10 @@ public sealed class OutageRulesTests
     }
 
     [Fact]
+    public void AHostThatReturnsTellsOnceOfItsLostVolumes() =>
+        Assert.Equal([s_volumes[0]], Heard(EventKinds.Lost, s_volumes));
+
+    [Fact]
     public void AReceiverOfNotesGetsEveryEvent()
     {
         _rules = new(s_host.Name, EventSeverity.Note);

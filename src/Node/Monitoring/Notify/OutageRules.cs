@@ -21,6 +21,9 @@ internal sealed class OutageRules(string self, EventSeverity least)
     /// <summary>How long a volume may need to recover after its node's return before that is news.</summary>
     public static readonly TimeSpan Recovery = TimeSpan.FromMinutes(5);
 
+    // A host that returns learns of all its lost volumes within this time.
+    private static readonly TimeSpan s_lossTime = TimeSpan.FromMinutes(1);
+
     // What everybody expects of a node's silence.
     private static readonly EventKind[] s_expected =
     [
@@ -38,6 +41,7 @@ internal sealed class OutageRules(string self, EventSeverity least)
     private readonly HashSet<(EventKind Kind, uint Node)> _told = [];
     private readonly HashSet<string> _raised = new(StringComparer.Ordinal);
     private readonly List<Withheld> _withheld = [];
+    private DateTimeOffset? _lossToldAt;
 
     /// <summary>Whether <see cref="Outlasting"/> must be asked now and then.</summary>
     public bool IsWatching => _told.Count > 0 || _withheld.Exists(one => one.MayOutlast);
@@ -55,6 +59,11 @@ internal sealed class OutageRules(string self, EventSeverity least)
         if (kind == EventKinds.NodeHeard && _raised.Remove(notice.Subject))
         {
             return notice;
+        }
+
+        if (kind == EventKinds.Lost && least > EventSeverity.Note && kind.Reaches(least))
+        {
+            return FirstLoss(notice, now);
         }
 
         if (kind == EventKinds.NodeSilent && outages is not null && Raise(notice, outages) is { } raised)
@@ -123,6 +132,18 @@ internal sealed class OutageRules(string self, EventSeverity least)
 
         return isHost || (kind != EventKinds.HostSilent && kind != EventKinds.FailoverWaits &&
             volume.Replicas.Any(replica => replica.Node == node.Id));
+    }
+
+    private Notice? FirstLoss(Notice notice, DateTimeOffset now)
+    {
+        if ((now - _lossToldAt)?.Duration() < s_lossTime)
+        {
+            return null;
+        }
+
+        _lossToldAt = now;
+        return notice.With(
+            EventKinds.Lost.Severity, $"; the same is not told of other volumes that node {self} loses now");
     }
 
     // A node explains one replica of a volume, so the next one that is out of sync has another cause.
