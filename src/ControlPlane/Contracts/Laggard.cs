@@ -1,20 +1,4 @@
-using System.Text.Json.Serialization;
-
 namespace Ublk.ControlPlane.Contracts;
-
-/// <summary>How far a voter's own log has come.</summary>
-/// <param name="Revision">That of the last command which it has applied.</param>
-/// <param name="HasLeader">Whether it leads, or hears the leader.</param>
-internal sealed record LogProgress(ulong Revision, bool HasLeader)
-{
-    /// <summary>For how long the disk has been busy with its present sync; 0 if there is none.</summary>
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
-    public long SyncingMs { get; init; }
-
-    /// <summary>Whether it hears the leader, but cannot call its log.</summary>
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
-    public bool CannotCallLeader { get; init; }
-}
 
 /// <summary>A running node that does not keep up with the metadata, as a voter has seen it.</summary>
 /// <param name="LacksState">Whether it misses changes, so that it would not learn of new work.</param>

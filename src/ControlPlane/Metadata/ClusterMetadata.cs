@@ -2,7 +2,6 @@ using System.Net;
 using System.Security.Cryptography;
 using Microsoft.Extensions.Logging;
 using Ublk.Common;
-using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Raft;
 using Ublk.Uring;
 using Ublk.Wire;

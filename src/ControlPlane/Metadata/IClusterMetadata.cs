@@ -1,6 +1,5 @@
 using System.Text.Json.Serialization;
 using Ublk.Common;
-using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.ControlPlane.Metadata;
 

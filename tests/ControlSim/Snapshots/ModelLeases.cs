@@ -20,12 +20,14 @@ internal sealed class ModelLeases(Daemon daemon)
         routes.Map(SnapshotRpcs.Save, (id, _) => ContinueSaveAsync(Renewed(id)));
         routes.Map(SnapshotRpcs.Digest, (id, _) => Task.FromResult(Renewed(id).Image.Digest));
         routes.Map(SnapshotRpcs.Keep, (request, _) => KeepAsync(request));
-        routes.MapOrder(SnapshotRpcs.Discard, id =>
+        routes.MapOrder(SnapshotRpcs.Discard, async id =>
         {
             End(id);
-            return daemon.Host.Disks.SelectMany(disk => disk.Images).Any(one => one.Id == id &&
-                one.Kept is { } kept && daemon.Log.State.Snapshot(kept.Key) is { IsDeleted: false })
-                ? Task.CompletedTask : Store.DropAsync(id, EventKinds.SnapshotDeleted, "was discarded");
+            if (!Store.Copies.Any(one => one.Files.Id == id &&
+                daemon.Log.State.Snapshot(one.Key) is { IsDeleted: false }))
+            {
+                await Store.DropAsync(id, EventKinds.SnapshotDeleted, "was discarded");
+            }
         });
         routes.Map(SnapshotRpcs.Open, (id, _) => OpenAsync(one => one.Id == id, repairs: true));
         routes.Map(SnapshotRpcs.OpenCopy, (request, _) => OpenAsync(

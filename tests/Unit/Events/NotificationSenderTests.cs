@@ -30,7 +30,7 @@ public sealed class NotificationSenderTests : IDisposable, IReceiver
         Delivery delivery = _answer(notice);
         if (delivery == s_taken)
         {
-            _taken.Enqueue(notice.Kind == "lost" ? notice.Message : notice.Kind);
+            _taken.Enqueue(notice.Kind == "job-failed" ? notice.Message : notice.Kind);
         }
 
         return Task.FromResult(delivery);
@@ -133,7 +133,7 @@ public sealed class NotificationSenderTests : IDisposable, IReceiver
         var audit = new AuditLog(_temp.Root, new AuditLimits(), TimeProvider.System);
         var events = new RecentEvents(TimeProvider.System, audit.Add);
         events.Add(EventKinds.Attached, "db", "a note");
-        Array.ForEach(texts, text => events.Add(EventKinds.Lost, "db", text));
+        Array.ForEach(texts, text => events.Add(EventKinds.JobFailed, "db", text));
         audit.Open("a", 1);
         if (until is not null)
         {
