@@ -30,7 +30,7 @@ public sealed class NotificationSenderTests : IDisposable, IReceiver
         Delivery delivery = _answer(notice);
         if (delivery == s_taken)
         {
-            _taken.Enqueue(notice.Kind == "job-failed" ? notice.Message : notice.Kind);
+            _taken.Enqueue(notice.Kind == "link-broken" ? notice.Message : notice.Kind);
         }
 
         return Task.FromResult(delivery);
@@ -97,7 +97,8 @@ public sealed class NotificationSenderTests : IDisposable, IReceiver
         _answer = _ => s_taken;
         await RunAsync(["three"], Taken("three"));
         Assert.Equal(
-            "lost lost notify-skipped lost", string.Join(' ', _tried.Distinct().Select(one => one.Kind)));
+            "link-broken link-broken notify-skipped link-broken",
+            string.Join(' ', _tried.Distinct().Select(one => one.Kind)));
     }
 
     [Fact]
@@ -133,7 +134,7 @@ public sealed class NotificationSenderTests : IDisposable, IReceiver
         var audit = new AuditLog(_temp.Root, new AuditLimits(), TimeProvider.System);
         var events = new RecentEvents(TimeProvider.System, audit.Add);
         events.Add(EventKinds.Attached, "db", "a note");
-        Array.ForEach(texts, text => events.Add(EventKinds.JobFailed, "db", text));
+        Array.ForEach(texts, text => events.Add(EventKinds.LinkBroken, "db", text));
         audit.Open("a", 1);
         if (until is not null)
         {
