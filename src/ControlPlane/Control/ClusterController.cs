@@ -181,7 +181,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         {
             // Without a short cut, because each volume's time runs from when it is first asked about.
             VolumeRecord[] volumes = service.VolumesIn(moment.State);
-            bool isStuck = Array.FindAll(volumes, one => Stuck.HasFailed(one, moment.NowMs)).Length > 0;
+            bool isStuck = Array.FindAll(volumes, one => Stuck.HasFailed(one, moment)).Length > 0;
             if (!IsFree<ServiceAction>(volumes[0], moment.NowMs))
             {
                 continue;
@@ -237,7 +237,7 @@ internal sealed class ClusterController(uint self, ControlOptions options)
         }
 
         bool lacksPath = LacksPath(moment, volume);
-        bool isStuck = Stuck.HasFailed(volume, moment.NowMs);
+        bool isStuck = Stuck.HasFailed(volume, moment);
         if (volume is not { Standing: VolumeStanding.Ready, Attachment: { } attachment })
         {
             return null;

@@ -51,7 +51,10 @@ internal sealed record ControlOptions
     /// </summary>
     public int StuckHostMs { get; init; } = 15_000;
 
-    /// <summary>The same for a host that has not even learned of the failover.</summary>
+    /// <summary>
+    /// The same for a host that has not even learned of the failover, once the volume may fail over again. It
+    /// spares the volume a second long wait after an election.
+    /// </summary>
     public int DeafHostMs { get; init; } = 3000;
 
     /// <summary>

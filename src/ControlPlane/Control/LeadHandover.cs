@@ -1,3 +1,4 @@
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Wire;
 
@@ -21,40 +22,40 @@ internal sealed class LeadHandover(uint self, NodeWatch nodes, LinkWatch links, 
     /// <summary>Why this node resigns now; null if it does not, or does not lead.</summary>
     public string? Decide(ControlMoment moment)
     {
-        bool isDeaf = moment.Leads && !nodes.IsSteady;
-        _deafSinceMs = isDeaf ? _deafSinceMs ?? moment.NowMs : null;
-
-        // Its log goes on, so nobody else would be elected. Any other voter is better.
-        if (moment.NowMs - _deafSinceMs >= options.BrokenLinkMs)
+        long nowMs = moment.NowMs;
+        bool isDeaf = moment.Leads && !nodes.IsSteady && !AreOthersStarting(moment);
+        _deafSinceMs = isDeaf ? _deafSinceMs ?? nowMs : null;
+        int count = nowMs - _last.AtMs < QuietMs ? _last.Count : 0;
+        if (!moment.Leads || (count > 0 && nowMs - _last.AtMs < s_backoff.After(count).TotalMilliseconds) ||
+            (nodes.IsSteady ? BrokenLinkOf(moment) : DeafnessOf(moment)) is not { } cause)
         {
-            _deafSinceMs = null;
-            return $"node {moment.State.Node(self)?.Name} gives up the lead of the metadata, because it " +
-                "gets no heartbeats from the other voters; check that all three of its ports are open";
+            return null;
         }
 
-        return moment.Leads && !isDeaf ? DecideByLinks(moment) : null;
+        _last = (count + 1, nowMs);
+        return $"node {moment.State.Node(self)?.Name} gives up the lead of the metadata, because {cause}";
     }
 
-    private string? DecideByLinks(ControlMoment moment)
+    // A daemon starts its log long before its heartbeats if it has many replicas to open.
+    private bool AreOthersStarting(ControlMoment moment) =>
+        moment.Voters.Where(voter => voter != self).Select(nodes.BeatOf).OfType<Heartbeat>().ToArray()
+            is [_, ..] beats && Array.TrueForAll(beats, beat => beat.IsPausing);
+
+    // Its log goes on, so nobody else would be elected.
+    private string? DeafnessOf(ControlMoment moment) => moment.NowMs - _deafSinceMs >= options.BrokenLinkMs
+        ? "it gets no heartbeats from the other voters; check that all three of its ports are open" : null;
+
+    private string? BrokenLinkOf(ControlMoment moment)
     {
-        long nowMs = moment.NowMs;
-        int count = nowMs - _last.AtMs < QuietMs ? _last.Count : 0;
-        if (links.LastingOf(self).ToArray() is not [var first, ..] broken ||
-            (count > 0 && nowMs - _last.AtMs < s_backoff.After(count).TotalMilliseconds))
+        if (links.LastingOf(self).ToArray() is not [var first, ..] broken)
         {
             return null;
         }
 
         bool IsBetter(NodeRecord node) => node.Id != self && moment.Voters.Contains(node.Id) &&
             nodes.BeatOf(node.Id) is { LogFault: null } && moment.LagOf(node.Id) is null &&
-            links.MissedBy(node.Id, nowMs) < broken.Length;
-        if (moment.State.Nodes.FirstOrDefault(IsBetter) is not { } better)
-        {
-            return null;
-        }
-
-        _last = (count + 1, nowMs);
-        return $"node {moment.State.Node(self)?.Name} gives up the lead of the metadata, because " +
-            $"{first.TitleIn(moment.State)} is broken, and node {better.Name} reaches more nodes";
+            links.MissedBy(node.Id, moment.NowMs) < broken.Length;
+        return moment.State.Nodes.FirstOrDefault(IsBetter) is { } better
+            ? $"{first.TitleIn(moment.State)} is broken, and node {better.Name} reaches more nodes" : null;
     }
 }

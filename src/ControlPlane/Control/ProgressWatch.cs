@@ -50,7 +50,10 @@ internal sealed class ProgressWatch(uint self, NodeWatch nodes, LinkWatch links,
         {
             if (moment.LagOf(node.Id) is { } laggard)
             {
-                if (moment.Leads && _told.Add(node.Id))
+                // The leader does not judge itself, so its first follower tells of it.
+                bool tells = moment.Leads ||
+                    (node.Id == moment.Leader && moment.Voters.All(one => one == node.Id || one >= self));
+                if (tells && _told.Add(node.Id))
                 {
                     notes.Add(new(EventKinds.NodeLags, node.Name, $"node {node.Name} {laggard.Describe()}"));
                 }

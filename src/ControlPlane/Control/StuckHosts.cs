@@ -41,8 +41,9 @@ internal sealed class StuckHosts(NodeWatch watch, ControlOptions options)
         _failed.GetValueOrDefault(volume.Id) ?? [];
 
     /// <summary>Follows a volume. True if its host has had its time, and another is to be tried.</summary>
-    public bool HasFailed(VolumeRecord volume, long nowMs)
+    public bool HasFailed(VolumeRecord volume, ControlMoment moment)
     {
+        long nowMs = moment.NowMs;
         uint host = volume.Attachment?.Node ?? 0;
         if (volume.Attachment is not ({ Reason: not null } or { Service: not null }) ||
             (_failed.ContainsKey(volume.Id) && watch.BeatOf(host)?.Of(volume) is { IsServed: true }))
@@ -69,7 +70,8 @@ internal sealed class StuckHosts(NodeWatch watch, ControlOptions options)
             _stuck[volume.Id] = (host, nowMs);
         }
 
-        int limitMs = IsDeaf(host, volume) ? options.DeafHostMs : options.StuckHostMs;
+        bool isDue = IsDeaf(host, volume) && FailoverRules.ProblemOf(volume, moment.UnixMs) is null;
+        int limitMs = isDue ? options.DeafHostMs : options.StuckHostMs;
         if (nowMs - _stuck[volume.Id].SinceMs < limitMs)
         {
             return false;

@@ -287,13 +287,14 @@ internal sealed partial class ClusterMetadata : INodeMetadata, IAsyncDisposable
                 kept.Applied == view.Applied &&
                 kept.Voters.SequenceEqual(view.Voters, StringComparer.Ordinal);
 
-            if (!isKept && view.State.Cluster.Length + view.Voters.Count > 0)
+            if ((!isKept || (IsVoter && _syncs.IsInDoubt)) &&
+                view.State.Cluster.Length + view.Voters.Count > 0)
             {
                 _syncs.Save(() => _files.WriteView(view));
                 _kept = view;
                 _keptAt = _testedAt = _time.GetTimestamp();
             }
-            else if (IsVoter && (_syncs.IsInDoubt || _time.GetElapsedTime(_testedAt) >= s_diskTestPeriod))
+            else if (IsVoter && _time.GetElapsedTime(_testedAt) >= s_diskTestPeriod)
             {
                 // While nothing changes, nothing else would show that the disk is slow or hangs.
                 _testedAt = _time.GetTimestamp();

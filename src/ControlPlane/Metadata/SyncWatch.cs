@@ -17,8 +17,8 @@ internal sealed class SyncWatch(TimeProvider time)
     private int _slowSaves;
     private long? _beganAt;
 
-    /// <summary>Whether the last save was slow, so that another one should follow.</summary>
-    public bool IsInDoubt => Volatile.Read(ref _slowSaves) > 0;
+    /// <summary>Whether the last work was slow or has failed, so that a save should follow.</summary>
+    public bool IsInDoubt => Volatile.Read(ref _slowSaves) > 0 || Pending > TimeSpan.Zero;
 
     /// <summary>How long a sync takes, if the disk is too slow; otherwise null.</summary>
     public TimeSpan? SlowSync
@@ -44,30 +44,33 @@ internal sealed class SyncWatch(TimeProvider time)
         }
     }
 
-    /// <summary>Times a save of the state. Blocks.</summary>
-    public void Save(Action save) => Time(save, SyncsOfSave);
+    /// <summary>Times a save. A full disk may refuse it, and still take the log. Blocks.</summary>
+    public void Save(Action save) => Time(save, SyncsOfSave, mayFail: Pending == TimeSpan.Zero);
 
-    /// <summary>Times a single sync. Blocks.</summary>
-    public void Sync(Action sync) => Time(sync, syncs: 1);
+    /// <summary>Times a single sync. If it fails, it stays pending until a save succeeds. Blocks.</summary>
+    public void Sync(Action sync) => Time(sync, syncs: 1, mayFail: false);
 
-    private void Time(Action work, int syncs)
+    private void Time(Action work, int syncs, bool mayFail)
     {
+        long began = time.GetTimestamp();
         lock (_lock)
         {
-            _beganAt = time.GetTimestamp();
+            _beganAt ??= began;
         }
 
+        bool isOver = mayFail;
         try
         {
             work();
+            isOver = true;
         }
         finally
         {
             lock (_lock)
             {
-                _last = time.GetElapsedTime(_beganAt!.Value) / syncs;
+                _last = time.GetElapsedTime(began) / syncs;
                 _slowSaves = _last < s_slowSync ? 0 : Math.Min(_slowSaves + 1, SlowSaves);
-                _beganAt = null;
+                _beganAt = isOver ? null : _beganAt;
             }
         }
     }

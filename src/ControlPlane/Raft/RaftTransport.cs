@@ -38,11 +38,14 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
     public EndPoint EndPoint => options.ListenAt;
 
     public async ValueTask<ConnectionContext> ConnectAsync(
-        EndPoint endpoint, CancellationToken cancellationToken = default) => new Connection(
-        new RequestStream(this, endpoint, await DialAsync(endpoint, cancellationToken), options.Time));
+        EndPoint endpoint, CancellationToken cancellationToken = default) => new Connection(new RequestStream(
+        this, endpoint, await DialAsync(endpoint, limitOf(endpoint), cancellationToken), options.Time));
 
     /// <summary>How long a voter may take to connect or to reply.</summary>
     public TimeSpan LimitOf(EndPoint voter) => limitOf(voter);
+
+    /// <summary>The same for a probe, which no election waits for.</summary>
+    public TimeSpan ProbeLimit => options.RequestTimeout;
 
     /// <summary>Records that a voter was sent entries, a heartbeat or a snapshot.</summary>
     public void RecordRequest(EndPoint voter) => _repliedAt.TryRemove(voter, out _);
@@ -60,10 +63,10 @@ internal sealed class RaftTransport(RaftLogOptions options, Func<EndPoint, TimeS
     public TimeSpan? SinceReplyOf(EndPoint voter) =>
         _repliedAt.TryGetValue(voter, out long at) ? options.Time.GetElapsedTime(at) : null;
 
-    public async Task<Dialed> DialAsync(EndPoint voter, CancellationToken cancellationToken)
+    public async Task<Dialed> DialAsync(EndPoint voter, TimeSpan limit, CancellationToken cancellationToken)
     {
         using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        late.CancelAfter(limitOf(voter));
+        late.CancelAfter(limit);
         VoterRoute route = options.RouteTo(voter);
         return await _dialers.GetOrAdd(route, to => new Dialer(plain => GreetAsync(plain, to.Node)))
             .ConnectAsync(route.EndPoint, late.Token);

@@ -23,6 +23,10 @@ internal sealed class RequestStream(RaftTransport transport, EndPoint voter, Dia
     private long _beganAt;
     private long _sentBytes;
 
+    public bool IsProbe { get; init; }
+
+    private TimeSpan Limit => IsProbe ? transport.ProbeLimit : transport.LimitOf(voter);
+
     public override async ValueTask<int> ReadAsync(
         Memory<byte> buffer, CancellationToken cancellationToken = default)
     {
@@ -30,11 +34,11 @@ internal sealed class RequestStream(RaftTransport transport, EndPoint voter, Dia
         _hasRead = true;
         if (!_isStored)
         {
-            late.CancelAfter(transport.LimitOf(voter));
+            late.CancelAfter(Limit);
             return await Inner.ReadAsync(buffer, late.Token);
         }
 
-        late.CancelAfter(transport.LimitOf(voter) + TransferLeft());
+        late.CancelAfter(Limit + TransferLeft());
         Task<int> reply = Inner.ReadAsync(buffer, late.Token).AsTask();
         Task extending = ExtendAsync(reply, late);
         try
@@ -57,7 +61,7 @@ internal sealed class RequestStream(RaftTransport transport, EndPoint voter, Dia
         // library would count its vote as refused, and wait for another election timeout.
         if (_hasRead && _socket.Poll(0, SelectMode.SelectRead))
         {
-            Dialed fresh = await transport.DialAsync(voter, cancellationToken);
+            Dialed fresh = await transport.DialAsync(voter, Limit, cancellationToken);
             await Inner.DisposeAsync();
             (_socket, Inner) = (fresh.Socket, fresh.Stream);
         }
@@ -74,7 +78,7 @@ internal sealed class RequestStream(RaftTransport transport, EndPoint voter, Dia
 
         _sentBytes += buffer.Length;
         using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        late.CancelAfter(_isStored ? RaftLogOptions.DiskLimit + TransferLeft() : transport.LimitOf(voter));
+        late.CancelAfter(_isStored ? RaftLogOptions.DiskLimit + TransferLeft() : Limit);
         await Inner.WriteAsync(buffer, late.Token);
     }
 
@@ -109,7 +113,7 @@ internal sealed class RequestStream(RaftTransport transport, EndPoint voter, Dia
                 transport.RecordStall(voter);
             }
 
-            late.CancelAfter(transport.LimitOf(voter));
+            late.CancelAfter(Limit);
             await reply.WaitAtMostAsync(s_probePause, time);
         }
     }

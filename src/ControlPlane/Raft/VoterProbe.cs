@@ -32,7 +32,10 @@ internal sealed class VoterProbe(RaftTransport transport, EndPoint voter, TimePr
     private async Task<int> AskAsync(CancellationToken cancellationToken)
     {
         _stream ??= new RequestStream(
-            transport, voter, await transport.DialAsync(voter, cancellationToken), time);
+            transport, voter, await transport.DialAsync(voter, transport.ProbeLimit, cancellationToken), time)
+        {
+            IsProbe = true,
+        };
         await _stream.WriteAsync(new[] { RaftStream.GetMetadata }, cancellationToken);
         return await _stream.ReadAsync(new byte[64], cancellationToken);
     }

@@ -25,6 +25,9 @@ internal sealed class NodeDisk(
     private static readonly TimeSpan s_hangLimit = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan s_changeLimit = TimeSpan.FromSeconds(2);
 
+    // A plan that is polled does not write each time.
+    private static readonly TimeSpan s_trialLife = TimeSpan.FromSeconds(5);
+
     // A report has to be there within a third of a second.
     private static readonly TimeSpan s_surveyLimit = TimeSpan.FromMilliseconds(200);
 
@@ -35,7 +38,7 @@ internal sealed class NodeDisk(
 
     private volatile DiskSurvey _last = DiskSurvey.Empty;
     private volatile Reading? _read;
-    private volatile Pending? _check, _change, _lateSurvey;
+    private volatile Pending? _check, _change, _lateSurvey, _trial;
     private volatile ReflinkSupport? _reflinks;
 
     public string Name => name;
@@ -115,11 +118,18 @@ internal sealed class NodeDisk(
     /// <summary>Writes to it, and ends when its health tells the outcome.</summary>
     public async Task TryAsync()
     {
-        if (!IsHung)
+        if (IsHung || (_trial is { } last && !Outlasts(last, s_trialLife)))
         {
-            Task check = Task.Run(() => Check(isDoubted: true, waits: true));
-            await check.WaitAtMostAsync(s_hangLimit * 1.05, time);
+            return;
         }
+
+        Task check = Task.Run(() => Check(isDoubted: true, waits: true));
+        while (!check.IsCompleted && !IsHung)
+        {
+            await check.WaitAtMostAsync(s_surveyLimit, time);
+        }
+
+        _trial = new Pending(time.GetTimestamp());
     }
 
     /// <summary>What it holds now; or what it held before, if it is slow to tell.</summary>

@@ -92,7 +92,7 @@ internal sealed class NodeService(
 
     public async Task<NodeView> RemoveNodeAsync(string node, CancellationToken cancellationToken)
     {
-        ObservedCluster observed = await new StopSurvey(cluster, time).TakeAsync(
+        ObservedCluster observed = await new StopSurvey(cluster, time).OfVotersAsync(
             await cluster.Metadata.ReadAsync(cancellationToken), cluster.Metadata.Leader, cancellationToken);
         NodeRecord record = NodeIn(observed.State, node);
         if (record.Id == cluster.Node.Identity.Node)

@@ -15,26 +15,32 @@ internal sealed class StopSurvey(ClusterAccess cluster, TimeProvider time)
 
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(500);
 
+    /// <summary>Tries the disks, and waits for the voters.</summary>
     public async Task<ObservedCluster> TakeAsync(ClusterState state, string? leader, CancellationToken ended)
     {
-        Task<ObservedCluster> ObserveAsync() =>
-            cluster.ObserveAsync(state, leader, _ => true, QueryTimeout.Long, ended);
-
         // A node of release 0.5 does not know the request. The next report tells what each has found.
-        ObservedCluster now = await ObserveAsync();
         _ = await Task.WhenAll(
-            from node in now.Nodes
-            where node is { IsReachable: true, Replicas: > 0, Level: >= ClusterRules.Level }
+            from node in (await ObserveAsync(state, leader, ended)).Nodes
+            where node is { IsReachable: true, Replicas: > 0, Level: > ClusterRules.PreviousLevel }
             select ExitCodes.ProblemOfAsync(
                 cluster.AskAsync(node.Id, NodeRpcs.TryDisks, Nothing.Value, ended)));
+        return await OfVotersAsync(state, leader, ended);
+    }
 
-        now = await ObserveAsync();
+    /// <summary>Only waits for the voters that are catching up.</summary>
+    public async Task<ObservedCluster> OfVotersAsync(
+        ClusterState state, string? leader, CancellationToken ended)
+    {
+        ObservedCluster now = await ObserveAsync(state, leader, ended);
         for (int attempt = 1; attempt < Attempts && now.Nodes.Any(one => one.IsCatchingUp == true); attempt++)
         {
             await Task.Delay(s_pause, time, ended);
-            now = await ObserveAsync();
+            now = await ObserveAsync(state, leader, ended);
         }
 
         return now;
     }
+
+    private Task<ObservedCluster> ObserveAsync(ClusterState state, string? leader, CancellationToken ended) =>
+        cluster.ObserveAsync(state, leader, _ => true, QueryTimeout.Long, ended);
 }

@@ -269,9 +269,8 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             // This node may not have seen the record yet, and another snapshot may have got the name.
             if ((await cluster.Metadata.ReadAsync()).Snapshot(one.Key) is { IsDeleted: false })
             {
-                _ = await cluster.ExecuteAsync(new DeleteSnapshot(one.Key), CancellationToken.None);
-                await DeleteCopiesAsync(one, sparesRead: false, CancellationToken.None)
-                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                ObservedCluster now = await cluster.ReadAsync(CancellationToken.None, QueryTimeout.Short);
+                await DeleteAsync(now, one, sparesRead: false, CancellationToken.None);
             }
         }
 
@@ -331,7 +330,12 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         string volume, string name, bool sparesRead, CancellationToken cancellationToken)
     {
         SnapshotInventory inventory = await SnapshotInventory.OfAsync(cluster, volume, cancellationToken);
-        FoundSnapshot found = inventory.Required(volume, name);
+        await DeleteAsync(inventory.Cluster, inventory.Required(volume, name), sparesRead, cancellationToken);
+    }
+
+    private async Task DeleteAsync(
+        ObservedCluster observed, FoundSnapshot found, bool sparesRead, CancellationToken cancellationToken)
+    {
         if (sparesRead && found.Copies.Any(copy => copy.Stored.IsRead))
         {
             throw new CommandException(ExitCode.Busy, $"snapshot {found.Title} is being read");
@@ -342,18 +346,16 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             (await cluster.Metadata.ReadAsync(cancellationToken)).Snapshot(found.Key) is not null;
         if (isRecorded)
         {
-            uint[]? absent = AbsentOf(inventory.Cluster, found.Volume);
+            uint[]? absent = AbsentOf(observed, found.Volume);
             _ = await cluster.ExecuteAsync(
                 new DeleteSnapshot(found.Key) { Absent = absent }, cancellationToken);
         }
 
-        await DeleteCopiesAsync(found, sparesRead, cancellationToken)
+        await ((Task)Task.WhenAll(found.Copies.Select(copy => cluster.Node.Rpcs.AskAsync(
+            copy.Node, SnapshotRpcs.Delete, new PeerDeleteRequest(copy.Stored.Id, sparesRead),
+            cancellationToken))))
             .ConfigureAwait(isRecorded ? ConfigureAwaitOptions.SuppressThrowing : ConfigureAwaitOptions.None);
     }
-
-    private async Task DeleteCopiesAsync(FoundSnapshot found, bool sparesRead, CancellationToken ended) =>
-        await Task.WhenAll(found.Copies.Select(copy => cluster.Node.Rpcs.AskAsync(
-            copy.Node, SnapshotRpcs.Delete, new PeerDeleteRequest(copy.Stored.Id, sparesRead), ended)));
 
     // The replicas for which a deletion is not to wait, because too many records are waiting already.
     private static uint[]? AbsentOf(ObservedCluster observed, VolumeRecord volume)

@@ -173,11 +173,14 @@ public sealed record VolumeOptions
     /// </summary>
     public long SilenceLimit { get; init; } = 500_000_000;
 
-    /// <summary>How long a write that has its quorum waits for the local replica, in ticks.</summary>
+    /// <summary>
+    /// How long a write that has its quorum waits for the local replica, and a read for a peer's disk, in
+    /// ticks.
+    /// </summary>
     public long LocalLimit { get; init; } = 10_000_000_000;
 
     /// <summary>How long a read waits for a peer whose grant has run out while others renew theirs.</summary>
-    public long SourceLimit { get; init; } = 3_000_000_000;
+    public long SourceLimit { get; init; } = 5_000_000_000;
 
     /// <summary>What happens while too few replicas are available.</summary>
     public QuorumLoss OnQuorumLoss { get; init; }

@@ -265,7 +265,7 @@ public sealed partial class VolumeMachine
         }
 
         _writes.LeaveHungLocal();
-        _reads.LeaveSilentSources(now, _options.SourceLimit);
+        _reads.LeaveStalledSources(now, _options.SourceLimit, _options.LocalLimit);
         _writes.CopyWhatIsWaitedFor();
         _writes.Pump(); // A replica that blocks the window may have reached the silence limit.
         Settle();

@@ -20,9 +20,12 @@ internal sealed class VolumeReads
     private readonly RangeIndex _reading;
     private readonly int _local;
 
-    // The peers whose grants have run out although the lease holds, and since when.
-    private readonly long[] _lapsedAt = new long[ReplicaMask.Places];
+    // The peers whose grants have run out although the lease holds.
     private ReplicaMask _lapsed;
+
+    // The peers that have reads but answer none, and since when.
+    private readonly long[] _stalledAt = new long[ReplicaMask.Places];
+    private ReplicaMask _stalled;
 
     /// <summary>No reads yet.</summary>
     /// <param name="writes">Knows which ranges are without their quorum.</param>
@@ -95,22 +98,29 @@ internal sealed class VolumeReads
     }
 
     /// <summary>
-    /// Takes the reads from a peer that has stopped answering, as when its daemon hangs. Its connection may
-    /// stay open for ever, and only the end of its session frees their buffers.
+    /// Takes the reads from a peer whose daemon or disk hangs. Its connection may stay open for ever, and
+    /// only the end of its session frees their buffers.
     /// </summary>
-    public void LeaveSilentSources(long now, long limit)
+    /// <param name="silentLimit">The limit for one that grants no leases either.</param>
+    /// <param name="diskLimit">The limit for any other.</param>
+    public void LeaveStalledSources(long now, long silentLimit, long diskLimit)
     {
-        ReplicaMask lapsed = default;
-        foreach (int place in now < _replicas.LeaseUntil ? _replicas.Useful : default)
+        // Without a lease, this writer may be the one that has stood still.
+        ReplicaMask peers = now < _replicas.LeaseUntil ? _replicas.Useful : default;
+        peers = _local < 0 ? peers : peers.Without(_local);
+        ReplicaMask asked = peers & Asked();
+        _lapsed = default;
+        foreach (int place in peers)
         {
-            lapsed = lapsed.Set(place, place != _local && now >= _replicas.GrantedUntil(place));
-            _lapsedAt[place] = _lapsed.Has(place) ? _lapsedAt[place] : now;
+            _lapsed = _lapsed.Set(place, now >= _replicas.GrantedUntil(place));
+            _stalledAt[place] = _stalled.Has(place) ? _stalledAt[place] : now;
         }
 
-        _lapsed = lapsed;
-        foreach (int place in _replicas.Counting.Outside(lapsed).IsEmpty ? default : lapsed)
+        _stalled = asked;
+        foreach (int place in asked)
         {
-            if (now - _lapsedAt[place] >= limit && IsReadFrom(place))
+            if (now - _stalledAt[place] >= (_lapsed.Has(place) ? silentLimit : diskLimit) &&
+                !_replicas.Counting.Outside(_lapsed).Without(place).IsEmpty)
             {
                 _writes.Leave(place, LinkStage.Behind);
                 _effects.LeaveStream(place, LeaveReason.TooSlow);
@@ -176,6 +186,7 @@ internal sealed class VolumeReads
         ref HostRequest request = ref _requests[slot];
         request.IsReading = false;
         _reading.Remove(slot);
+        _stalled = _stalled.Without(request.Source);
         if (isOver || request.IsOverdue)
         {
             _requests.Answer(slot, isOver ? BlockStatus.Gone : BlockStatus.TimedOut);
@@ -269,17 +280,19 @@ internal sealed class VolumeReads
         }
     }
 
-    private bool IsReadFrom(int place)
+    // The replicas that have reads.
+    private ReplicaMask Asked()
     {
+        ReplicaMask asked = default;
         for (int slot = 0; slot < _requests.Capacity; slot++)
         {
-            if (_requests.IdAt(slot) != 0 && _requests[slot].IsReading && _requests[slot].Source == place)
+            if (_requests.IdAt(slot) != 0 && _requests[slot].IsReading)
             {
-                return true;
+                asked = asked.With(_requests[slot].Source);
             }
         }
 
-        return false;
+        return asked;
     }
 
     // A replica that lags or has a backlog is already busy, one with a full disk may not catch up, and one

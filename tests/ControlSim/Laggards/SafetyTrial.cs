@@ -59,7 +59,7 @@ internal sealed class SafetyTrial(Step step)
 
         // The other faults of a voter show without a change.
         bool needsChanges = silent.Silence == Silence.SlowLink || !_cluster.Voters.Contains(silent);
-        await ChangeAsync(step, needsChanges ? Changes : step.Random.Next(2));
+        _ = await step.TryAsync(_ => ChangeAsync(step, needsChanges ? Changes : step.Random.Next(2)));
         await _world.Time.DelayAsync(NoticeMs - 2000);
         await RequireShownAsync(silent);
 
@@ -75,6 +75,11 @@ internal sealed class SafetyTrial(Step step)
 
     private async Task RequireShownAsync(Host silent)
     {
+        if (_cluster.Leader?.Host == silent)
+        {
+            _world.Fail("a failed voter leads", $"{silent.Name} has a {silent.Silence}");
+        }
+
         NodeView shown = (await step.CallAsync(ClusterApi.Status)).Nodes.Single(one => one.Id == silent.Id);
         if ((_cluster.Voters.Contains(silent) && shown.Votes()) ||
             (silent.Silence == Silence.HungLog && shown.TakesWork()))

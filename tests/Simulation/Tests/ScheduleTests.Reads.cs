@@ -43,6 +43,21 @@ public sealed partial class ScheduleTests
         history.Thaw(0);
     }
 
+    private static void AReadLeavesAPeersHungDisk(ClusterHistory history)
+    {
+        history.Serve(3);
+        history.Until(() => history.Volume!.Replicas.Counting.Count == 3);
+        history.WriteDone(1);
+        history.Rest();
+        history.SlowDisk(0, 20_000);
+        history.Read(1);
+        history.Pass(9000);
+        ClusterHistory.Expect(history.OpenCount == 1, "a slow disk has its time");
+        history.Pass(2000);
+        ClusterHistory.Expect(history.OpenCount == 0, "another replica has answered the read");
+        history.SlowDisk(0, 1);
+    }
+
     // 0 serves before 2 has answered, and opens another session to it. Its request from the first session
     // arrives while 0 is frozen. 0 would resume reading before the grant of 2 expires.
     private static void AStaleSessionsRequestEndsNoGrant(ClusterHistory history)

@@ -54,6 +54,7 @@ public sealed partial class ScheduleTests : IDisposable
         new("rule 1", ACrashWhileOpeningKeepsTheVoiding),
         new("section 4", AHungLocalDiskIsLeftBehind),
         new("section 4", AReadLeavesAPeerThatHangs) { World = s_spareHost },
+        new("section 4", AReadLeavesAPeersHungDisk) { World = s_spareHost },
         new("section 3", ADiscardedSampleIsNoEmptiedImage),
         new("rule 1", AViewIsDurableBeforeItCounts),
         new("rule 1", AResyncedReplicaMayNotCountYet),

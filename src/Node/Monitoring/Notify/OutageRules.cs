@@ -63,7 +63,7 @@ internal sealed class OutageRules(string self, EventSeverity least)
 
         if (kind == EventKinds.Lost && least > EventSeverity.Note && kind.Reaches(least))
         {
-            return FirstLoss(notice, now);
+            return FirstLoss(notice);
         }
 
         if (kind == EventKinds.NodeSilent && outages is not null && Raise(notice, outages) is { } raised)
@@ -134,14 +134,14 @@ internal sealed class OutageRules(string self, EventSeverity least)
             volume.Replicas.Any(replica => replica.Node == node.Id));
     }
 
-    private Notice? FirstLoss(Notice notice, DateTimeOffset now)
+    private Notice? FirstLoss(Notice notice)
     {
-        if ((now - _lossToldAt)?.Duration() < s_lossTime)
+        if ((notice.At - _lossToldAt)?.Duration() < s_lossTime)
         {
             return null;
         }
 
-        _lossToldAt = now;
+        _lossToldAt = notice.At;
         return notice.With(
             EventKinds.Lost.Severity, $"; the same is not told of other volumes that node {self} loses now");
     }
