@@ -45,6 +45,9 @@ internal sealed partial class ClusterHistory
 
         HashSet<long> decayed = Differing(victim, sound);
         HashSet<long> suspect = [.. victim.Image.Suspect];
+
+        // A misdirected write may hit a block without a checksum, which the model mends when it is read.
+        long[] due = [.. decayed.Where(victim.HasSureChecksum)];
         writer.Differences.Clear();
         writer.Repairs.Clear();
         writer.Scrub();
@@ -64,7 +67,7 @@ internal sealed partial class ClusterHistory
 
             // A repair that was quicker than the scrub may still be reading its blocks back.
             RunUntil(
-                () => isBusy || decayed.All(block => WasRepaired(writer, block)), EndLimitNs, mustCome: true);
+                () => isBusy || due.All(block => WasRepaired(writer, block)), EndLimitNs, mustCome: true);
             Compare(writer, victim.Place, decayed, suspect);
             return;
         }
