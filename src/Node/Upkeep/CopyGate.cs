@@ -108,7 +108,11 @@ internal static class CopyGate
         ReplicaRecord? leaving = goal.Volume.Replicas.FirstOrDefault(
             one => goal.Volume.IsWanted(one.Id) && !after.Replicas.Contains(one.Id));
         bool isRebuild = goal.Steps.Any(one => one.Step.IsLeavingLost && one.Step.Leaving?.Id == leaving?.Id);
-        bool isNew = goal.Steps.Any(one => one.Memory.First?.ImageDamage().Any() == false);
+
+        // A successor inherits the blocks that fail their checksums, and the old files stay while it has any.
+        bool isInherited = goal.Volume.HasChecksums && leaving is not null &&
+            goal.Observed.ViewOf(goal.Volume, leaving).Damage is not null;
+        bool isNew = !isInherited && goal.Steps.Any(one => one.Memory.First?.ImageDamage().Any() == false);
         if (leaving is not null && (!isRebuild || goal.IsOpen(leaving)) &&
             goal.Volume.WithFindingOf(goal.Writer).DamageObstacle(leaving, isNew) is { } damage)
         {
