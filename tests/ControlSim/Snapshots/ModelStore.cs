@@ -28,16 +28,16 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
 
     private ClusterState State => daemon.Log.State;
 
+    private CopyReconciler Reconciler => field ??= new(this, Copier, daemon.Log, daemon.Host.Id, daemon.Time);
+
     public void Map(RpcRoutes routes)
     {
-        var reconciler =
-            new CopyReconciler(this, Copier, daemon.Log, daemon.Host.Id, daemon.Time);
         Leases.Map(routes);
         Copier.Map(routes);
         WriterSide.MapCuts(routes, volume => daemon.Served(volume.Name, volume.Id), daemon.Log);
         routes.MapOrder(SnapshotRpcs.Sync, volume => daemon.Served(volume.Name, volume.Id).ReportAsync());
         routes.Map(SnapshotRpcs.List, (request, _) => Task.FromResult(ReportOf(request.Volume)));
-        routes.Map(SnapshotRpcs.Pending, reconciler.PendingAsync);
+        routes.Map(SnapshotRpcs.Pending, Reconciler.PendingAsync);
         routes.MapOrder(SnapshotRpcs.Delete, request =>
             Leases.IsRead(Required(one => one.Id == request.Id)) && request.SparesRead
                 ? throw new CommandException(ExitCode.Busy, "the snapshot is being read")
@@ -50,7 +50,7 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
         {
             await daemon.Cluster.FirstCut.Task;
             await daemon.Time.DelayAsync(0);
-            await reconciler.RunAsync(CancellationToken.None);
+            await Reconciler.RunAsync(CancellationToken.None);
         }
     }
 
@@ -64,9 +64,10 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
     public void Tell(string volume, EventKind kind, string text) =>
         daemon.World.Trace?.Invoke($"  {NodeName} {kind}: {text}");
 
-    public StoredSnapshot Keep(ModelImage image, CopyRecord record, long? keptAt)
+    public StoredSnapshot Keep(ModelImage image, CopyRecord record, long? keptAt, long? spare = null)
     {
-        image.Kept = new KeptCopy(new SnapshotFiles("", image.Id), record) { KeptAt = keptAt };
+        var files = new SnapshotFiles("", image.Id);
+        image.Kept = new KeptCopy(files, record) { KeptAt = keptAt, FetchedIntoBytes = spare };
         image.KeptAtMs = daemon.World.NowMs;
         daemon.World.Trace?.Invoke($"  {image} is kept");
         daemon.World.Checks.ForEach(check => check.OnKept(image));
@@ -179,7 +180,13 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
             if (disk.Works &&
                 SnapshotWatch.Ranked(quota, Copies, State, daemon.Time.GetUtcNow()).Victim is { } victim)
             {
-                Drop(disk.Images.First(one => one.Id == victim.Id), "was dropped as", victim.Use);
+                ModelImage image = disk.Images.First(one => one.Id == victim.Id);
+                if (image.Kept is { } copy)
+                {
+                    Reconciler.NoteDrop(copy);
+                }
+
+                Drop(image, "was dropped as", victim.Use);
             }
             else
             {

@@ -70,6 +70,21 @@ internal sealed class CopyReconciler(
         return count;
     }
 
+    /// <summary>
+    /// Is told before a copy is dropped for space. It may count for more than its fetch has written, if the
+    /// snapshots share blocks out of their order in time. Then it would be fetched and dropped for ever.
+    /// </summary>
+    public void NoteDrop(KeptCopy copy)
+    {
+        if (copy.FetchedIntoBytes is { } spare && _volumes.LastOf(copy.Key.Volume) is { } run)
+        {
+            run.State.DroppedFromBytes[copy.Key.Snapshot] = spare;
+        }
+    }
+
+    private static bool IsMuchMore(long spare, long? few) =>
+        few is null || spare > few + (few / 8) + (1 << 20);
+
     private static string KeyOf(CopyAction step) => step switch
     {
         CopyAction.Fetch fetch => fetch.Snapshot.Id,
@@ -153,7 +168,8 @@ internal sealed class CopyReconciler(
     private async Task<bool> IsPossibleAsync(VolumeRecord volume, CopyAction step, Upkeep upkeep) =>
         step is not CopyAction.Fetch fetch || (store.IsKnown(volume, fetch.Replica) &&
             await maker.SpareBytesAsync(new(volume.Id, fetch.Replica)) is > 0 and long spare &&
-            (upkeep.TooFewBytes is not { } few || spare > few + (few / 8) + (1 << 20)));
+            IsMuchMore(spare, upkeep.TooFewBytes) &&
+            IsMuchMore(spare, upkeep.DroppedFromBytes.GetValueOrDefault(fetch.Snapshot.Id)));
 
     private async Task TryAsync(
         VolumeRecord volume, CopyAction step, KeptCopy[] copies, Upkeep upkeep, CancellationToken ending)
@@ -237,6 +253,9 @@ internal sealed class CopyReconciler(
 
         // The room in which the last copy did not fit.
         public long? TooFewBytes { get; set; }
+
+        // For each snapshot that was fetched and then dropped, the room into which it was fetched.
+        public ConcurrentDictionary<string, long?> DroppedFromBytes { get; } = new(StringComparer.Ordinal);
 
         public ConcurrentDictionary<string, (long At, int Count)> Failures { get; } =
             new(StringComparer.Ordinal);

@@ -56,7 +56,7 @@ internal sealed partial class SnapshotStore(VolumeServices host, SnapshotRoom ro
     /// <summary>Runs until it is cancelled, and then ends all holds.</summary>
     public async Task RunAsync(Func<Task, Task> watch, CancellationToken ending)
     {
-        Task[] loops = [.. new SnapshotWatch(this, host).Start(ending), Reconciler.RunAsync(ending)];
+        Task[] loops = new SnapshotWatch(this, Reconciler, host).Start(ending);
         await Task.WhenAll(loops.Select(watch)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Task leases;
         lock (_lock)

@@ -9,7 +9,7 @@ using Ublk.Uring.Native;
 namespace Ublk.Node.Snapshots.Storage;
 
 /// <summary>Watches the leases and the disks. A node without snapshots and holds does nothing.</summary>
-internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
+internal sealed class SnapshotWatch(SnapshotStore store, CopyReconciler reconciler, VolumeServices host)
 {
     // Counting a clone's extents may take one part in so many of the time.
     private const int CountingShare = 100;
@@ -23,7 +23,7 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
     public Task[] Start(CancellationToken ending) =>
     [
         RepeatAsync(WatchAsync, ending), RepeatAsync(() => Task.Run(CountAll), ending),
-        FindDisksAsync(ending), RepeatAsync(() => Task.Run(KeepFloors), ending),
+        FindDisksAsync(ending), RepeatAsync(() => Task.Run(KeepFloors), ending), reconciler.RunAsync(ending),
     ];
 
     /// <summary>The quota by which snapshots are dropped. What XFS only reserves is freed first.</summary>
@@ -124,6 +124,7 @@ internal sealed class SnapshotWatch(SnapshotStore store, VolumeServices host)
             : $"snapshots took more than their {Sizes.Format(quota.LimitBytes)} ('serve --snapshot-room')";
         if (victim.Use != SpaceUse.Cut)
         {
+            Array.ForEach([.. copies.Where(copy => copy.Files.Id == victim.Id)], reconciler.NoteDrop);
             await store.DropAsync(victim.Id, EventKinds.SnapshotDropped, $"was dropped: {why}");
             return TimeSpan.Zero;
         }
