@@ -181,14 +181,23 @@ internal sealed record Goal(
         bool isCutOff = lacksQuorum && Volume.Attachment is { IsTemporary: true } &&
             Volume is { Filling: null } or { Restore: not null } && Observed.LagOf(Volume).MayAttach;
         uint host = isCutOff ? Volume.Attachment!.Node : 0;
-        if (UnchangedMs(GoalTimer.CutOffHost, host) < ShortLimitMs || !isCutOff || !State.Nodes.Any(node =>
-            node.TakesData && node.Id != host && Observed.ReportOf(node.Id) is not null &&
-            !Memory.FailedHosts.Contains(node.Id)))
+        if (UnchangedMs(GoalTimer.CutOffHost, host) < ShortLimitMs || !isCutOff)
         {
             return null;
         }
 
-        Memory.NoteFailedHost(host);
+        // A running writer needs the old group to end a change, but a new one does not, even on this host.
+        bool needsOldGroup = Volume is { IsChanging: true, Configuration.Next: null };
+        if (State.Nodes.Any(node => node.TakesData && node.Id != host &&
+            Observed.ReportOf(node.Id) is not null && !Memory.FailedHosts.Contains(node.Id)))
+        {
+            Memory.NoteFailedHost(host);
+        }
+        else if (!needsOldGroup)
+        {
+            return null;
+        }
+
         return Act(
             ActionKind.LeaveHost,
             $"leaving node {State.Node(host)?.Name}, which does not reach enough replicas",
