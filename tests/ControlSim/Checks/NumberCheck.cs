@@ -34,6 +34,13 @@ internal sealed class NumberCheck(World world) : Check
                 // An exclusion may forget replicas. The check of progress demands that the goal brings them
                 // back.
                 Allow(volume, command is ExcludeReplicas ? count : goal.Replicas);
+
+                // An operator's replica also comes on top of a number that was set while it was asked for.
+                if (command is BeginJob { Job: { IsUnasked: false, Steps: [var step] } } &&
+                    step is { Kind: JobStepKind.AddReplica, Leaving: null } && step.Volume == volume.Id)
+                {
+                    Allow(volume, goal.Replicas + 1);
+                }
             }
 
             if (command
