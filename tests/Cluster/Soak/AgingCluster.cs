@@ -53,6 +53,13 @@ internal sealed class AgingCluster(
 
     public JudgedCluster SiteOf(TestNode node) => node == Standby ? second : first;
 
+    /// <summary>The lines of all daemons' logs that have one of the phrases.</summary>
+    public string[] Logged(params string[] phrases) =>
+    [
+        .. hosts.SelectMany(host => File.ReadLines(host.Node.Log))
+            .Where(line => phrases.Any(phrase => line.Contains(phrase, StringComparison.Ordinal))),
+    ];
+
     /// <summary>The choices for one verb or fault. Its volume survives the loss of any host.</summary>
     public async Task<Step> StepAsync(string volume) =>
         new(first, ++_steps, new Random(Random.Next()), volume, await VolumeAsync(volume))

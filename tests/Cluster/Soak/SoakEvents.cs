@@ -41,6 +41,9 @@ internal sealed class SoakEvents(AgingCluster sites, ScheduleAudit schedules)
 
     public int CheckedPoints { get; private set; }
 
+    /// <summary>The lines in which a scrub has repaired a replica just after an event made it rot.</summary>
+    public List<string> RepairsOfRot { get; } = [];
+
     private JudgedCluster Cluster => sites.First;
 
     private TestNode[] Younger => [.. Cluster.Nodes.Where(node => node != sites.Oldest)];
@@ -302,9 +305,15 @@ internal sealed class SoakEvents(AgingCluster sites, ScheduleAudit schedules)
     private async Task RotAsync()
     {
         Step step = await sites.StepAsync(Checked);
-        TestNode node = Cluster.Node(step.OneOf<ReplicaView>([.. step.View!.Replicas]).Node);
-        await JudgeFault.All.First(one => one.Name == JudgeFault.Rot).HitAsync(step, [node]);
+        ReplicaView replica = step.OneOf<ReplicaView>([.. step.View!.Replicas]);
+
+        // A block that is being written has no sure checksum, so only a comparison finds its rot.
+        string repaired = $"of volume {Checked} differed on replicas {replica.Id}: repaired from the others";
+        string[] earlier = sites.Logged(repaired);
+        JudgeFault rot = JudgeFault.All.First(one => one.Name == JudgeFault.Rot);
+        await rot.HitAsync(step, [Cluster.Node(replica.Node)]);
         await sites.RepairAsync();
+        RepairsOfRot.AddRange(sites.Logged(repaired).Except(earlier, StringComparer.Ordinal));
     }
 
     private async Task FreezeAsync()

@@ -202,14 +202,18 @@ internal sealed class SoakRun(AgingCluster sites, SoakPlan plan, Measurements me
         Require("Pruned backups", schedules.PrunedBackups);
         Require("Checked points of the standby", events.CheckedPoints);
         Require("Passed drills", events.PassedDrills);
-        Require("Scrubs", Logged($"volume {Checked}: scrubbed: ", $"volume {Database}: scrubbed: ").Length);
-        Require("Trial restores", Logged("trial-passed: ").Length);
-        Require("Renewed certificates", Logged("this node has a new certificate").Length);
-        _conditions.Add(new(
-            $"Failovers: {Logged("] failover: ").Length}. Rebuilds: {Logged("] rebuild: ").Length}.", null));
-        string[] alarms = Logged(
-            "a defect of this program", $"volume {Checked}: scrub-difference",
-            $"volume {Database}: scrub-difference");
+        Require(
+            "Scrubs", sites.Logged($"volume {Checked}: scrubbed: ", $"volume {Database}: scrubbed: ").Length);
+        Require("Trial restores", sites.Logged("trial-passed: ").Length);
+        Require("Renewed certificates", sites.Logged("this node has a new certificate").Length);
+        int failovers = sites.Logged("] failover: ").Length, rebuilds = sites.Logged("] rebuild: ").Length;
+        _conditions.Add(new($"Failovers: {failovers}. Rebuilds: {rebuilds}.", null));
+        string[] alarms =
+        [
+            .. sites.Logged(
+                "a defect of this program", $"volume {Checked}: scrub-difference",
+                $"volume {Database}: scrub-difference").Except(events.RepairsOfRot, StringComparer.Ordinal),
+        ];
         _conditions.Add(new(
             alarms.FirstOrDefault("No log reports a defect, or replicas that differ."), alarms is []));
         _conditions.AddRange(Growth.Judge(measurements.Samples, plan.Days)
@@ -219,12 +223,6 @@ internal sealed class SoakRun(AgingCluster sites, SoakPlan plan, Measurements me
     // A long run must do each of these things twice, or it has not shown what it claims.
     private void Require(string what, int count) =>
         _conditions.Add(new($"{what}: {count}.", plan.IsLong ? count >= 2 : null));
-
-    private string[] Logged(params string[] phrases) =>
-    [
-        .. sites.Hosts.SelectMany(host => File.ReadLines(host.Node.Log))
-            .Where(line => phrases.Any(phrase => line.Contains(phrase, StringComparison.Ordinal))),
-    ];
 
     // Returns the headline. A run that is interrupted leaves the page and the steps of its last ten days.
     private async Task<string> WritePageAsync(string verdict)
