@@ -92,18 +92,19 @@ internal sealed class NodeDisk(
     });
 
     /// <summary>
-    /// Updates its health, unless another check is under way. It writes only if there is a doubt, so that a
-    /// sound disk may rest. Blocks.
+    /// Updates its health, unless another check is under way. A sound disk that no writer counts on is not
+    /// written, so that it may rest. Blocks.
     /// </summary>
     /// <param name="isDoubted">Whether a request has failed or hangs.</param>
     /// <param name="waits">Whether it follows another check, unless that one hangs.</param>
-    public void Check(bool isDoubted, bool waits = false)
+    /// <param name="isSilent">Whether a writer counts on it, but no request shows that it works.</param>
+    public void Check(bool isDoubted, bool waits = false, bool isSilent = false)
     {
         if (_checking.TryEnter(waits ? s_hangLimit : TimeSpan.Zero))
         {
             _check = new Pending(time.GetTimestamp());
-            DiskHealth health = HealthNow(
-                isDoubted || _health.State != DiskState.Ok || Outlasts(_change, s_changeLimit));
+            isDoubted |= _health.State != DiskState.Ok || Outlasts(_change, s_changeLimit);
+            DiskHealth health = HealthNow(isDoubted || (isSilent && !TryTouch()));
             if (health != _health && health.State is DiskState.Missing or DiskState.Failing)
             {
                 OnUnreadable();
@@ -184,6 +185,21 @@ internal sealed class NodeDisk(
         {
             Check(isDoubted: true);
             return DiskSurvey.Empty;
+        }
+    }
+
+    // The least write that reaches the device. It makes no file that a listing could meet.
+    private bool TryTouch()
+    {
+        try
+        {
+            Directory.SetLastWriteTimeUtc(folder, time.GetUtcNow().UtcDateTime);
+            DurableFile.SyncDirectory(folder);
+            return true;
+        }
+        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+        {
+            return false;
         }
     }
 

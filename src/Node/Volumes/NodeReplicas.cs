@@ -364,15 +364,19 @@ internal sealed partial class NodeReplicas
             ClusterState now = _metadata.State;
             NoteCorruptions(before);
             before = now;
-            HashSet<NodeDisk> doubted;
+            ILookup<NodeDisk, Activity> seen;
             lock (_lock)
             {
-                doubted = [.. _served.Values.Where(one => one.HasTrouble()).Select(one => one.Disk)];
+                seen = _served.Values.ToLookup(one => one.Disk, one => one.ActivitySinceLastCall());
             }
 
+            var inUse = OwnIn(now.Volumes.Where(volume => volume.Attachment is not null))
+                .Select(own => own.Replica.Disk).ToHashSet(StringComparer.Ordinal);
             foreach (NodeDisk disk in Disks.All)
             {
-                Task check = Task.Run(() => disk.Check(doubted.Contains(disk)), ending);
+                bool isDoubted = seen[disk].Contains(Activity.Trouble);
+                bool isSilent = inUse.Contains(disk.Name) && !seen[disk].Contains(Activity.Answers);
+                Task check = Task.Run(() => disk.Check(isDoubted, isSilent: isSilent), ending);
                 Background.Start($"check of disk {disk.Name}", check, ending);
             }
         }
@@ -415,13 +419,27 @@ internal sealed partial class NodeReplicas
 
         public bool HasMovedTo(NodeDisk disk) => disk != Disk && disk.Name == Disk.Name && disk.IsReadable;
 
-        /// <summary>Whether, since the last call, a request has failed or none has been answered.</summary>
-        public bool HasTrouble()
+        public Activity ActivitySinceLastCall()
         {
             DiskMeter meter = Replica.Meter;
             (bool wasBusy, long ended, long failed) = _seen;
             _seen = (meter.InFlightCount > 0, meter.EndedCount, meter.FailedCount);
-            return _seen.Failed != failed || (wasBusy && _seen.Ended == ended);
+            bool hasAnswered = _seen.Ended != ended;
+            if (_seen.Failed != failed || (wasBusy && !hasAnswered))
+            {
+                return Activity.Trouble;
+            }
+
+            return hasAnswered ? Activity.Answers : Activity.None;
         }
+    }
+
+    private enum Activity
+    {
+        None,
+        Answers,
+
+        /// <summary>A request has failed, or some wait and none was answered.</summary>
+        Trouble,
     }
 }

@@ -77,21 +77,12 @@ public sealed class SilentFaultTests
     });
 
     [Fact]
-    public async Task NoMaintenanceReliesOnAnIdleDiskThatHangs()
-    {
-        Assert.SkipUnless(Signals.IsRoot, "mounts need root");
-        await using TestCluster cluster = await TestCluster.PrepareAsync(3);
-        TestDisk replicas = cluster.MountPoint(cluster.Beta, "data/replicas");
-        await cluster.GuardAsync(async () =>
-        {
-            await replicas.MountAsync("ext4", 256);
-            await cluster.JoinAsync(3);
-            await cluster.Alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 1 << 20 });
-            await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
-            await replicas.FreezeAsync();
-            (await cluster.Alpha.AskAsync("node", "maintain", "gamma")).Refused(6, "would lose its quorum");
-        });
-    }
+    public Task NoMaintenanceReliesOnAnIdleDiskThatHangs() => WithHungIdleDiskAsync(async alpha =>
+        (await alpha.AskAsync("node", "maintain", "gamma")).Refused(6, "would lose its quorum"));
+
+    [Fact]
+    public Task AnIdleDiskThatHangsIsNamedUnasked() => WithHungIdleDiskAsync(
+        alpha => alpha.UntilPrintedAsync("status", "has not answered for 10 s"));
 
     [Fact]
     public async Task AReadDoesNotWaitForAHungDaemon()
@@ -140,6 +131,22 @@ public sealed class SilentFaultTests
             cluster.Gamma.Thaw();
             await TestCluster.UntilInSyncAsync(alpha, "db");
             await cluster.AllHaveAsync("db", bytes);
+        });
+    }
+
+    private static async Task WithHungIdleDiskAsync(Func<TestNode, Task> test)
+    {
+        Assert.SkipUnless(Signals.IsRoot, "mounts need root");
+        await using TestCluster cluster = await TestCluster.PrepareAsync(3);
+        TestDisk replicas = cluster.MountPoint(cluster.Beta, "data/replicas");
+        await cluster.GuardAsync(async () =>
+        {
+            await replicas.MountAsync("ext4", 256);
+            await cluster.JoinAsync(3);
+            await cluster.Alpha.ServeAsync(new VolumeRequest { Name = "db", SizeBytes = 1 << 20 });
+            await TestCluster.UntilInSyncAsync(cluster.Alpha, "db");
+            await replicas.FreezeAsync();
+            await test(cluster.Alpha);
         });
     }
 }
