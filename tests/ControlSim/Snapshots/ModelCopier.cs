@@ -50,8 +50,7 @@ internal sealed class ModelCopier(Daemon daemon) : ICopyMaker
 
         disk.Images.Add(original with { Id = HexIds.NextText(), Replica = replica, Blocks = blocks });
         SaveMethod method = disk.SharesBlocks ? SaveMethod.Reflink : SaveMethod.Copy;
-        var record = CopyRecord.Of(fetch.Snapshot, volume, fetch.Replica, method);
-        _ = Store.Keep(disk.Images[^1], record, keptAt: null, spare);
+        _ = Store.Keep(disk.Images[^1], CopyRecord.Of(fetch.Snapshot, volume, fetch.Replica, method), null);
     }
 
     /// <summary>Takes the damaged blocks of a copy from the others, if they have them.</summary>

@@ -64,10 +64,9 @@ internal sealed class ModelStore(Daemon daemon) : ICopyStore
     public void Tell(string volume, EventKind kind, string text) =>
         daemon.World.Trace?.Invoke($"  {NodeName} {kind}: {text}");
 
-    public StoredSnapshot Keep(ModelImage image, CopyRecord record, long? keptAt, long? spare = null)
+    public StoredSnapshot Keep(ModelImage image, CopyRecord record, long? keptAt)
     {
-        var files = new SnapshotFiles("", image.Id);
-        image.Kept = new KeptCopy(files, record) { KeptAt = keptAt, FetchedIntoBytes = spare };
+        image.Kept = new KeptCopy(new SnapshotFiles("", image.Id), record) { KeptAt = keptAt };
         image.KeptAtMs = daemon.World.NowMs;
         daemon.World.Trace?.Invoke($"  {image} is kept");
         daemon.World.Checks.ForEach(check => check.OnKept(image));

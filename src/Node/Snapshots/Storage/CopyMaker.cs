@@ -73,10 +73,7 @@ internal sealed class CopyMaker(SnapshotStore store, IRpcClient nodes, VolumeSer
         {
             SaveMethod method =
                 await copy.SaveAsync(files.Image, files.Versions, RoomOn(disk), disk.Background, ending);
-            var kept = new KeptCopy(files, CopyRecord.Of(snapshot, volume, fetch.Replica, method))
-            {
-                FetchedIntoBytes = quota.SpareBytes,
-            };
+            var kept = new KeptCopy(files, CopyRecord.Of(snapshot, volume, fetch.Replica, method));
             await using SavedImage sound = await kept.TryOpenSoundAsync() ??
                 throw new IOException("the new copy does not have the snapshot's digest");
             await store.AddAsync(kept, disk);

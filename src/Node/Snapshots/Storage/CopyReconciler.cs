@@ -33,6 +33,7 @@ internal sealed class CopyReconciler(
     private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan s_retryPause = TimeSpan.FromSeconds(1);
     private static readonly Backoff s_backoff = new(s_retryPause, TimeSpan.FromMinutes(1));
+    private static readonly Backoff s_afterDrops = new(TimeSpan.FromSeconds(15), TimeSpan.FromDays(1));
 
     private readonly KeyedRunner<Upkeep> _volumes = new(time);
 
@@ -71,19 +72,11 @@ internal sealed class CopyReconciler(
     }
 
     /// <summary>
-    /// Is told before a copy is dropped for space. It may count for more than its fetch has written, if the
-    /// snapshots share blocks out of their order in time. Then it would be fetched and dropped for ever.
+    /// Is told before a copy is dropped for space. It can count for more than its fetch writes, if snapshots
+    /// share blocks out of their order in time. So the next fetch waits, and longer after each drop.
     /// </summary>
-    public void NoteDrop(KeptCopy copy)
-    {
-        if (copy.FetchedIntoBytes is { } spare && _volumes.LastOf(copy.Key.Volume) is { } run)
-        {
-            run.State.DroppedFromBytes[copy.Key.Snapshot] = spare;
-        }
-    }
-
-    private static bool IsMuchMore(long spare, long? few) =>
-        few is null || spare > few + (few / 8) + (1 << 20);
+    public void NoteDrop(KeptCopy copy) => _volumes.LastOf(copy.Key.Volume)?.State.Drops.AddOrUpdate(
+        copy.Key.Snapshot, (time.GetTimestamp(), 1), (_, last) => (time.GetTimestamp(), last.Count + 1));
 
     private static string KeyOf(CopyAction step) => step switch
     {
@@ -137,11 +130,16 @@ internal sealed class CopyReconciler(
         upkeep.Settled = null;
         while (metadata.State is var state && state.VolumeWithId(id) is { } volume)
         {
+            foreach (string gone in upkeep.Drops.Keys.Where(one => state.Snapshot(new(id, one)) is null))
+            {
+                _ = upkeep.Drops.TryRemove(gone, out _);
+            }
+
             KeptCopy[] copies = [.. store.Copies.Where(copy => copy.Key.Volume == id)];
             CopyAction[] steps = [.. StepsOf(state, volume, copies)];
             CopyAction? next = null;
             foreach (CopyAction step in
-                steps.Where(step => !IsPaused(upkeep, step)).TakeWhile(_ => next is null))
+                steps.Where(step => !IsPaused(upkeep.Failures, s_backoff, step)).TakeWhile(_ => next is null))
             {
                 next = await IsPossibleAsync(volume, step, upkeep) ? step : null;
             }
@@ -159,17 +157,17 @@ internal sealed class CopyReconciler(
         }
     }
 
-    private bool IsPaused(Upkeep upkeep, CopyAction step) =>
-        upkeep.Failures.TryGetValue(KeyOf(step), out (long At, int Count) last) &&
-        time.GetElapsedTime(last.At) < s_backoff.After(last.Count);
+    private bool IsPaused(Setbacks setbacks, Backoff backoff, CopyAction step) =>
+        setbacks.TryGetValue(KeyOf(step), out (long At, int Count) last) &&
+        time.GetElapsedTime(last.At) < backoff.After(last.Count);
 
     // The image comes first. Without spare room, even a copy that shares all its blocks would be dropped at
     // once. One that did not fit is tried again only when there is more room.
     private async Task<bool> IsPossibleAsync(VolumeRecord volume, CopyAction step, Upkeep upkeep) =>
         step is not CopyAction.Fetch fetch || (store.IsKnown(volume, fetch.Replica) &&
+            !IsPaused(upkeep.Drops, s_afterDrops, step) &&
             await maker.SpareBytesAsync(new(volume.Id, fetch.Replica)) is > 0 and long spare &&
-            IsMuchMore(spare, upkeep.TooFewBytes) &&
-            IsMuchMore(spare, upkeep.DroppedFromBytes.GetValueOrDefault(fetch.Snapshot.Id)));
+            (upkeep.TooFewBytes is not { } few || spare > few + (few / 8) + (1 << 20)));
 
     private async Task TryAsync(
         VolumeRecord volume, CopyAction step, KeptCopy[] copies, Upkeep upkeep, CancellationToken ending)
@@ -254,10 +252,12 @@ internal sealed class CopyReconciler(
         // The room in which the last copy did not fit.
         public long? TooFewBytes { get; set; }
 
-        // For each snapshot that was fetched and then dropped, the room into which it was fetched.
-        public ConcurrentDictionary<string, long?> DroppedFromBytes { get; } = new(StringComparer.Ordinal);
+        public Setbacks Failures { get; } = [];
 
-        public ConcurrentDictionary<string, (long At, int Count)> Failures { get; } =
-            new(StringComparer.Ordinal);
+        public Setbacks Drops { get; } = [];
     }
+
+    // For each snapshot, when something last went wrong with it, and how often.
+    private sealed class Setbacks()
+        : ConcurrentDictionary<string, (long At, int Count)>(StringComparer.Ordinal);
 }

@@ -26,9 +26,6 @@ internal sealed class KeptCopy(SnapshotFiles files, CopyRecord record)
     /// <summary>The timestamp at which a command had it kept; null if it was found, or copied.</summary>
     public long? KeptAt { get; init; }
 
-    /// <summary>The spare room when it was fetched; null if it was taken here, or found.</summary>
-    public long? FetchedIntoBytes { get; init; }
-
     /// <summary>As last counted; null before that.</summary>
     public long? OwnBytes
     {
