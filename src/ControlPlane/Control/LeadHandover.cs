@@ -23,7 +23,7 @@ internal sealed class LeadHandover(uint self, NodeWatch nodes, LinkWatch links, 
     public string? Decide(ControlMoment moment)
     {
         long nowMs = moment.NowMs;
-        bool isDeaf = moment.Leads && !nodes.IsSteady && !AreOthersStarting(moment);
+        bool isDeaf = moment.Leads && !nodes.IsSteady;
         _deafSinceMs = isDeaf ? _deafSinceMs ?? nowMs : null;
         int count = nowMs - _last.AtMs < QuietMs ? _last.Count : 0;
         if (!moment.Leads || (count > 0 && nowMs - _last.AtMs < s_backoff.After(count).TotalMilliseconds) ||
@@ -41,9 +41,13 @@ internal sealed class LeadHandover(uint self, NodeWatch nodes, LinkWatch links, 
         moment.Voters.Where(voter => voter != self).Select(nodes.BeatOf).OfType<Heartbeat>().ToArray()
             is [_, ..] beats && Array.TrueForAll(beats, beat => beat.IsPausing);
 
-    // Its log goes on, so nobody else would be elected.
-    private string? DeafnessOf(ControlMoment moment) => moment.NowMs - _deafSinceMs >= options.BrokenLinkMs
-        ? "it gets no heartbeats from the other voters; check that all three of its ports are open" : null;
+    // Its log goes on, so nobody else would be elected. A deaf node never learns that a start is over.
+    private string? DeafnessOf(ControlMoment moment)
+    {
+        int limitMs = options.BrokenLinkMs + (AreOthersStarting(moment) ? options.PausingMs : 0);
+        return moment.NowMs - _deafSinceMs < limitMs ? null
+            : "it gets no heartbeats from the other voters; check that all three of its ports are open";
+    }
 
     private string? BrokenLinkOf(ControlMoment moment)
     {

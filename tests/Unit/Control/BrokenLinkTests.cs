@@ -26,6 +26,19 @@ public sealed class BrokenLinkTests
 
     public BrokenLinkTests() => Pass(6000);
 
+    [Fact]
+    public void ADeafLeaderWaitsOnlyAWhileForVotersThatHaveAnnouncedARestart()
+    {
+        _change = beat => beat with { IsPausing = beat.Node != 1 };
+        Pass(ControlOptions.PeriodMs);
+        _change = same => same;
+        _broken.UnionWith(_nodes.Keys.Where(id => id != 1).Select(id => NodeLink.Of(1, id)));
+        Pass(12_000);
+        Assert.Empty(_resignedMs);
+        Pass(8000);
+        _ = Assert.Single(_resignedMs);
+    }
+
     [Theory]
     [InlineData(4, "d")]
     [InlineData(3, "c")]
