@@ -37,17 +37,18 @@ internal sealed class LeadHandover(uint self, NodeWatch nodes, LinkWatch links, 
     }
 
     // A daemon starts its log long before its heartbeats if it has many replicas to open.
-    private bool AreOthersStarting(ControlMoment moment) =>
-        moment.Voters.Where(voter => voter != self).Select(nodes.BeatOf).OfType<Heartbeat>().ToArray()
-            is [_, ..] beats && Array.TrueForAll(beats, beat => beat.IsPausing);
+    private int StartOfOthersMs(ControlMoment moment)
+    {
+        uint[] others = [.. moment.Voters.Where(voter => voter != self && nodes.BeatOf(voter) is not null)];
+        return others is [_, ..] && Array.TrueForAll(others, voter => nodes.BeatOf(voter)!.IsPausing)
+            ? others.Min(nodes.SilenceLimitMs) : 0;
+    }
 
     // Its log goes on, so nobody else would be elected. A deaf node never learns that a start is over.
-    private string? DeafnessOf(ControlMoment moment)
-    {
-        int limitMs = options.BrokenLinkMs + (AreOthersStarting(moment) ? options.PausingMs : 0);
-        return moment.NowMs - _deafSinceMs < limitMs ? null
-            : "it gets no heartbeats from the other voters; check that all three of its ports are open";
-    }
+    private string? DeafnessOf(ControlMoment moment) =>
+        moment.NowMs - _deafSinceMs >= options.BrokenLinkMs + StartOfOthersMs(moment)
+            ? "it gets no heartbeats from the other voters; check that all three of its ports are open"
+            : null;
 
     private string? BrokenLinkOf(ControlMoment moment)
     {

@@ -147,6 +147,15 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
         (_nodes.GetValueOrDefault(node) is { Beat: { IsPausing: false } } seen &&
         nowMs - seen.DirectMs < options.SilenceMs);
 
+    /// <summary>A node's silence timeout, by what it has said last.</summary>
+    public int SilenceLimitMs(uint node) => _nodes.GetValueOrDefault(node) switch
+    {
+        null => options.UnheardMs,
+        { Beat.IsRestartSlow: true } => options.UnheardMs,
+        { Beat.IsPausing: true } => options.PausingMs,
+        _ => options.SilenceMs,
+    };
+
     /// <summary>
     /// Whether a node has not been heard by any node for its silence timeout. False if this node may itself
     /// be isolated.
@@ -158,17 +167,8 @@ internal sealed class NodeWatch(uint self, ControlOptions options)
             return false;
         }
 
-        Seen? seen = _nodes.GetValueOrDefault(node);
-        long limitMs = seen switch
-        {
-            null => options.UnheardMs,
-            { Beat.IsRestartSlow: true } => options.UnheardMs,
-            { Beat.IsPausing: true } => options.PausingMs,
-            _ => options.SilenceMs,
-        };
-
         // A voter confirms the silence only if it has listened for longer than one heartbeat takes.
-        return nowMs - Math.Max(HeardMs(node), steadyMs) >= limitMs &&
+        return nowMs - Math.Max(HeardMs(node), steadyMs) >= SilenceLimitMs(node) &&
             HasHeardMajority(afterMs: HeardMs(node), forMs: options.SilenceMs / 2);
     }
 
