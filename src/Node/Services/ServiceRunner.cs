@@ -45,6 +45,7 @@ internal sealed class ServiceRunner(string name, ClusterAccess cluster, IService
     private long _startedAt;
     private int _retries;
     private long? _troubledAt;
+    private bool _lacksNetwork;
     private ServiceStage _stage = ServiceStage.Starting;
     private string? _problem;
 
@@ -195,7 +196,7 @@ internal sealed class ServiceRunner(string name, ClusterAccess cluster, IService
         }
 
         if (_startedFor != own.PlacedAt || (_stage == ServiceStage.Failed && !own.IsPaused &&
-            Since(_startedAt) >= s_startPauses.After(_retries + 1)))
+            !_lacksNetwork && Since(_startedAt) >= s_startPauses.After(_retries + 1)))
         {
             return Work.Start;
         }
@@ -273,6 +274,7 @@ internal sealed class ServiceRunner(string name, ClusterAccess cluster, IService
         return () =>
         {
             IsShuttingDown |= isShuttingDown;
+            _lacksNetwork = trouble is { IsOfNetwork: true };
             _troubledAt = trouble is null ? null : _troubledAt ?? cluster.Time.GetTimestamp();
             if (trouble is null)
             {

@@ -35,7 +35,8 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
     public string[] Variables =>
     [
         "env", $"PATH={Home}:{Environment.GetEnvironmentVariable("PATH")}",
-        $"QUBLK_UNIT_DIRECTORY={Units}", "QUBLK_SERVICE_UNITS=app,absent",
+        $"QUBLK_UNIT_DIRECTORY={Units}", "QUBLK_SERVICE_UNITS=app,absent,stack.target",
+        "QUBLK_SERVICE_MOUNTS=/srv/old",
     ];
 
     /// <summary>While this file exists, the unit fails to start.</summary>
@@ -46,6 +47,9 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
 
     /// <summary>The file with the arguments of each systemctl that has waited.</summary>
     public string HeldCalls => Path.Combine(Home, "held-calls");
+
+    /// <summary>The directory whose units override the daemon's.</summary>
+    public string Etc => Directory.CreateDirectory(Path.Combine(Home, "etc")).FullName;
 
     /// <summary>When the unit was asked to start.</summary>
     public DateTimeOffset[] Starts =>
@@ -86,7 +90,7 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
             Variables =
             {
                 ["GROUP"] = _group, ["DAEMON"] = $"{node.ProcessId}", ["XDG_RUNTIME_DIR"] = Home,
-                ["SYSTEMD_UNIT_PATH"] = Units, ["SYSTEMD_LOG_TARGET"] = "console",
+                ["SYSTEMD_UNIT_PATH"] = $"{Etc}:{Units}", ["SYSTEMD_LOG_TARGET"] = "console",
                 ["SYSTEMD_GENERATOR_PATH"] = "/none", ["SYSTEMD_ENVIRONMENT_GENERATOR_PATH"] = "/none",
             },
         }.Start();

@@ -14,7 +14,7 @@ namespace Ublk.Node.Services.Host;
 /// this speaks rtnetlink(7) instead of running ip(8).
 /// </summary>
 /// <param name="Hardware">The interface's Ethernet address; of another length if it has none.</param>
-internal sealed record FloatingAddress(IPAddress Address, int PrefixBits, int Interface, byte[] Hardware)
+internal sealed record FloatingAddress(IPAddress Address, int Interface, byte[] Hardware)
 {
     // RTM_NEWADDR and RTM_DELADDR; NLM_F_REQUEST | NLM_F_ACK, and NLM_F_REPLACE | NLM_F_CREATE.
     private const ushort Add = 20, Delete = 21, Request = 0x5, Replaces = 0x500;
@@ -28,6 +28,13 @@ internal sealed record FloatingAddress(IPAddress Address, int PrefixBits, int In
 
     public bool IsV6 => Address.AddressFamily == AddressFamily.InterNetworkV6;
 
+    /// <summary>Why no client can reach the interface, to follow the node's name; null if they can.</summary>
+    public string? LinkProblem { get; private init; }
+
+    // With the subnet's prefix it could become the interface's primary address, and the kernel would remove
+    // the host's own address with it.
+    private byte PrefixBits => (byte)(IsV6 ? 128 : 32);
+
     // AF_INET6 or AF_INET.
     private byte Family => (byte)(IsV6 ? 10 : 2);
 
@@ -38,8 +45,9 @@ internal sealed record FloatingAddress(IPAddress Address, int PrefixBits, int In
     public static FloatingAddress Find(string text)
     {
         (IPAddress address, int? bits) = ServiceRules.ParseAddress(text)!.Value;
-        foreach ((NetworkInterface wire, UnicastIPAddressInformation own) in OwnAddresses().OrderBy(
-            one => one.Own.Address.Equals(address)))
+        string problem = $"has no interface in the subnet of {text}";
+        foreach ((NetworkInterface wire, UnicastIPAddressInformation own) in OwnAddresses()
+            .Where(one => !IsFloating(one.Own)).OrderByDescending(one => one.Own.PrefixLength))
         {
             var subnet = new IPNetwork(own.Address, own.PrefixLength);
             if (!subnet.Contains(address))
@@ -47,20 +55,27 @@ internal sealed record FloatingAddress(IPAddress Address, int PrefixBits, int In
                 continue;
             }
 
-            // A shorter prefix would draw the traffic for other networks to this interface.
+            // A shorter prefix says that the operator has a larger subnet in mind.
             if (bits < subnet.PrefixLength || IsReserved(address, subnet))
             {
-                throw new CommandException(ExitCode.Usage, $"cannot have {text} in its subnet {subnet}");
+                problem = $"cannot have {text} in its subnet {subnet}";
+                continue;
             }
 
             IPInterfaceProperties properties = wire.GetIPProperties();
-            return new(address, bits ?? subnet.PrefixLength,
-                address.AddressFamily == AddressFamily.InterNetwork
-                    ? properties.GetIPv4Properties().Index : properties.GetIPv6Properties().Index,
-                wire.GetPhysicalAddress().GetAddressBytes());
+            int index = address.AddressFamily == AddressFamily.InterNetwork
+                ? properties.GetIPv4Properties().Index : properties.GetIPv6Properties().Index;
+            return new(address, index, wire.GetPhysicalAddress().GetAddressBytes())
+            {
+                LinkProblem = wire.OperationalStatus == OperationalStatus.Down
+                    ? $"has no carrier on {wire.Name}, the interface for {address}" : null,
+            };
         }
 
-        throw new CommandException(ExitCode.Usage, $"has no interface in the subnet of {text}");
+        throw new CommandException(ExitCode.Usage, problem);
+
+        bool IsFloating(UnicastIPAddressInformation own) =>
+            own.Address.Equals(address) && own.PrefixLength == 8 * address.GetAddressBytes().Length;
     }
 
     /// <summary>Whether any interface of this host has an address now.</summary>
@@ -135,7 +150,7 @@ internal sealed record FloatingAddress(IPAddress Address, int PrefixBits, int In
     {
         byte[] body =
         [
-            Family, (byte)PrefixBits, IsV6 ? IsUnique : (byte)0, 0,
+            Family, PrefixBits, IsV6 ? IsUnique : (byte)0, 0,
             .. BitConverter.GetBytes(Interface),
             .. AttributeOf(LocalAttribute, Address.GetAddressBytes()),
             .. AttributeOf(PeerAttribute, Address.GetAddressBytes()), .. attributes,

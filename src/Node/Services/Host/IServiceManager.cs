@@ -11,7 +11,11 @@ internal sealed record LocalStart(ulong PlacedAt, bool HasVolumes, bool HasAddre
 
 /// <summary>Something that is wrong with a started service.</summary>
 /// <param name="Patience">For how long it may last before the service has failed; null for ever.</param>
-internal sealed record ServiceTrouble(string Text, TimeSpan? Patience);
+internal sealed record ServiceTrouble(string Text, TimeSpan? Patience)
+{
+    /// <summary>Whether it lies in the host's network, so that no restart of the units mends it.</summary>
+    public bool IsOfNetwork { get; init; }
+}
 
 /// <summary>
 /// What services need of their host: systemd, mounts and addresses. It decides nothing. A method that

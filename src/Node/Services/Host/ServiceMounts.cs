@@ -21,6 +21,13 @@ internal sealed class ServiceMounts(VolumeRunDirectory run, Systemctl programs, 
     public bool IsInPlace(ServiceVolume volume) => run.AttachmentTagOf(volume.Volume) is not null &&
         (volume.Mount is null || MountAt(volume.Mount)?.Source == (run.LinkedDeviceOf(volume.Volume) ?? ""));
 
+    /// <summary>Which mount point has something else than its volume, to follow the node's name.</summary>
+    public string? StrangerIn(ServiceDefinition service) => service.Volumes
+        .Where(volume => volume.Mount is not null && !IsInPlace(volume))
+        .Select(volume => $"has {MountAt(volume.Mount!)?.Source ?? "nothing"} mounted at {volume.Mount}, " +
+            $"instead of volume {volume.Volume}")
+        .FirstOrDefault();
+
     /// <summary>Why a volume could not be mounted on this host, to follow the node's name.</summary>
     public string? UnfitnessOf(ServiceVolume volume)
     {

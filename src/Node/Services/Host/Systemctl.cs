@@ -7,10 +7,22 @@ namespace Ublk.Node.Services.Host;
 internal sealed record UnitFacts(
     string Name, string LoadState, string ActiveState, string UnitFileState, bool EndsAtOnce)
 {
-    /// <summary>Whether systemd is about to restart it, or has done so a moment ago.</summary>
-    public bool IsRestarting { get; init; }
+    public bool AwaitsRestart { get; init; }
+
+    /// <summary>How often systemd has restarted it since somebody started it.</summary>
+    public int Restarts { get; init; }
+
+    /// <summary>The file from which it was loaded; empty if there is none.</summary>
+    public string File { get; init; } = "";
+
+    /// <summary>The units with PartOf= it.</summary>
+    public string[] Parts { get; init; } = [];
 
     public bool IsDown => ActiveState is "inactive" or "failed";
+
+    public bool HasFailed => ActiveState == "failed";
+
+    public bool IsTarget => Name.EndsWith(".target", StringComparison.Ordinal);
 }
 
 /// <summary>Runs systemctl and the other programs that services need.</summary>
@@ -18,8 +30,6 @@ internal sealed class Systemctl(TimeProvider time)
 {
     /// <summary>For questions. Starts and stops have the limits of their units.</summary>
     public static readonly TimeSpan Limit = TimeSpan.FromSeconds(30);
-
-    private static readonly TimeSpan s_steadyTime = TimeSpan.FromSeconds(10);
 
     /// <summary>Gives a command for some units, and waits for its end.</summary>
     /// <exception cref="CommandException">It has failed.</exception>
@@ -39,7 +49,7 @@ internal sealed class Systemctl(TimeProvider time)
     public async Task<UnitFacts[]> ShowAsync(string[] units, CancellationToken over)
     {
         const string Properties = "LoadState,ActiveState,SubState,UnitFileState,Type,RemainAfterExit," +
-            "NRestarts,ActiveEnterTimestampMonotonic";
+            "NRestarts,FragmentPath,ConsistsOf";
         string output = units.Length == 0 ? ""
             : await AskAsync(["show", $"--property={Properties}", "--", .. units], over);
         return
@@ -48,17 +58,47 @@ internal sealed class Systemctl(TimeProvider time)
             {
                 string Of(string property) => block.Split('\n').Select(line => line.Split('=', 2))
                     .FirstOrDefault(pair => pair[0] == property)?[^1] ?? "";
-                bool isYoung = long.TryParse(Of("ActiveEnterTimestampMonotonic"), out long sinceUs) &&
-                    time.GetElapsedTime(sinceUs * (time.TimestampFrequency / 1_000_000)) < s_steadyTime;
                 return new UnitFacts(
                     unit, Of("LoadState"), Of("ActiveState"), Of("UnitFileState"),
                     EndsAtOnce: Of("Type") == "oneshot" && Of("RemainAfterExit") == "no")
                 {
-                    IsRestarting = Of("SubState") == "auto-restart" ||
-                        (isYoung && Of("NRestarts") is not ("" or "0")),
+                    AwaitsRestart = Of("SubState") == "auto-restart",
+                    Restarts = int.TryParse(Of("NRestarts"), out int restarts) ? restarts : 0,
+                    File = Of("FragmentPath"),
+                    Parts = NamesIn(Of("ConsistsOf")),
                 };
             }),
         ];
+
+        // A name with a backslash is quoted as for a shell.
+        static string[] NamesIn(string list) => list.Replace(@"\\", @"\", StringComparison.Ordinal)
+            .Split([' ', '"'], StringSplitOptions.RemoveEmptyEntries);
+    }
+
+    /// <summary>The parts of some units, and the parts of those, as far as systemd tells them.</summary>
+    /// <param name="isOpened">Whether a unit's parts are wanted; null for all.</param>
+    public async Task<UnitFacts[]> PartsOfAsync(
+        string[] units, CancellationToken over, Func<UnitFacts, bool>? isOpened = null)
+    {
+        List<UnitFacts> all = [];
+        try
+        {
+            for (string[] next = units; next is not [];)
+            {
+                all.AddRange(await ShowAsync(next, over));
+                next =
+                [
+                    .. all.Where(isOpened ?? (_ => true)).SelectMany(unit => unit.Parts)
+                        .Except(all.Select(unit => unit.Name), StringComparer.Ordinal),
+                ];
+            }
+        }
+        catch (CommandException)
+        {
+            // A stop must go on without them.
+        }
+
+        return [.. all.Skip(units.Length)];
     }
 
     /// <summary>Returns the output of a quick command.</summary>

@@ -20,16 +20,18 @@ internal sealed record ServiceSettings(
 internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, TimeProvider time)
     : IServiceManager
 {
-    // Two checks in a row, so that a stop and a start by hand are no failure.
-    private static readonly TimeSpan s_downPatience = TimeSpan.FromSeconds(1);
-
-    // systemd restarts a unit on its host first, if the unit asks for that.
-    private static readonly TimeSpan s_checkPatience = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan s_connectLimit = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan s_probeLimit = TimeSpan.FromSeconds(1);
+
+    // The directories that systemd reads after /run/systemd/system.
+    private static readonly string[] s_weakerUnits =
+    [
+        "/run/systemd/system.attached/", "/run/systemd/generator/", "/usr/", "/lib/",
+        "/run/systemd/generator.late/",
+    ];
 
     private readonly Systemctl _systemd = new(time);
     private readonly ConcurrentDictionary<string, ServiceFiles> _files = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, HealthCheck> _checks = new(StringComparer.Ordinal);
 
     public IEnumerable<string> Installed => ServiceFiles.NamesIn(settings.Run);
 
@@ -62,45 +64,20 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
             return;
         }
 
-        ChildResult shown = await _systemd.RunAsync(
-            ["systemctl", "show", "--property=ConsistsOf", "--value", "--", .. units], Systemctl.Limit);
-        string[] parts = shown.Output.Split([' ', '\n'], StringSplitOptions.RemoveEmptyEntries);
-        _ = await _systemd.RunAsync(
-            ["systemctl", "kill", "--signal=KILL", "--", .. units, .. parts], Systemctl.Limit);
+        string[] all = await WithPartsAsync([.. units], default);
+        _ = await _systemd.RunAsync(["systemctl", "kill", "--signal=KILL", "--", .. all], Systemctl.Limit);
     }
 
     public async Task<ServiceTrouble?> CheckAsync(ServiceRecord service, CancellationToken over)
     {
         if (StartOf(service.Name) is null || RefusalOf(service.Definition) is not null)
         {
-            return new("it was not started, or is no longer permitted", s_downPatience);
+            return new("it was not started, or is no longer permitted", HealthCheck.DownPatience);
         }
 
-        Task<UnitFacts[]> shown = _systemd.ShowAsync(UnitsOf(service.Name, service.Definition).Running, over);
-        if (await ExitCodes.ProblemOfAsync(shown) is { } unanswered)
-        {
-            return new($"this node {unanswered}", s_checkPatience);
-        }
-
-        UnitFacts[] units = await shown;
-        if (Array.Find(units, unit => unit.IsDown) is { } down)
-        {
-            return new($"{down.Name} is {down.ActiveState}", s_downPatience);
-        }
-
-        if (await ProblemOfAsync(RunCheckAsync(service.Definition, over)) is { } problem)
-        {
-            return new($"its check fails: {problem}", s_checkPatience);
-        }
-
-        // A unit's own limit ends its start or its stop, but not an endless series of restarts.
-        if (Array.Find(units, unit => unit.IsRestarting) is { } restarting)
-        {
-            return new($"{restarting.Name} has ended, and systemd restarts it", s_checkPatience);
-        }
-
-        return Array.Find(units, unit => unit.ActiveState is "activating" or "deactivating") is { } busy
-            ? new($"{busy.Name} is {busy.ActiveState}", Patience: null) : null;
+        HealthCheck check = _checks.GetOrAdd(service.Name, new HealthCheck(_systemd, Mounts, time));
+        return await check.RunAsync(
+            service.Definition, UnitsOf(service.Name, service.Definition).Running, over);
     }
 
     public void LeaseAddress(string service, TimeSpan time)
@@ -146,11 +123,24 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         // A service that is in place may be adopted while it runs.
         bool mayRun = service.Volumes.All(Mounts.IsInPlace) || StartOf(request.Service) is not null;
 
+        string[] mounts = UnitsOf(request.Service, service).Mounts;
         UnitFacts[] units =
-            await _systemd.ShowAsync([.. service.AllUnits(), ServiceUnits.AfterDaemon], default);
-        return units.Select(unit => UnfitnessOf(unit, unit.Name == service.CheckUnit(), mayRun))
-            .OfType<string>().FirstOrDefault() ?? await UnfitnessOfAddressAsync(request);
+            await _systemd.ShowAsync([.. mounts, .. service.AllUnits(), ServiceUnits.AfterDaemon], default);
+        if (units.Take(mounts.Length).FirstOrDefault(OverridesOurs) is { } foreign)
+        {
+            return $"would use {foreign.File} instead of mounting the volume; remove that file there, and " +
+                "run 'systemctl daemon-reload'";
+        }
+
+        return mounts is not [] && !hasDevices ? "has no driver for block devices"
+            : units.Skip(mounts.Length)
+                .Select(unit => UnfitnessOf(unit, unit.Name == service.CheckUnit(), mayRun))
+                .OfType<string>().FirstOrDefault() ?? await UnfitnessOfAddressAsync(request);
     }
+
+    private bool OverridesOurs(UnitFacts mount) =>
+        mount.File != "" && mount.File != Path.Combine(settings.UnitDirectory, mount.Name) &&
+        !s_weakerUnits.Any(directory => mount.File.StartsWith(directory, StringComparison.Ordinal));
 
     private async Task<string?> WriteUnitsAsync(string service, ServiceDefinition? definition)
     {
@@ -201,7 +191,8 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
             return $"this node {refusal}";
         }
 
-        if (StartOf(name) is null)
+        bool isNew = StartOf(name) is null;
+        if (isNew)
         {
             // Something may have been started or mounted by hand.
             if ((await UnfitnessAsync(new(name, definition, ProbesAddress: false)) ??
@@ -214,16 +205,28 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         }
 
         ServiceUnits units = UnitsOf(name, definition);
-        await _systemd.OrderAsync("stop", restarts ? [.. definition.Units, .. units.Address] : [], over);
+        if (restarts)
+        {
+            await StopPartsAsync(definition, units, over);
+            await _systemd.OrderAsync("stop", [.. definition.Units, .. units.Address], over);
+        }
+
+        _ = _checks.TryRemove(name, out _);
 
         // A unit that has failed too often would be refused. The command fails for one that is not loaded.
-        _ = await _systemd.RunAsync(
-            ["systemctl", "reset-failed", "--", .. units.Running], Systemctl.Limit, over);
-        string[][] stages =
-        [
-            [units.Target, .. units.FilesystemChecks], units.Mounts,
-            .. definition.Units.Select(unit => (string[])[unit]), units.Address,
-        ];
+        string[] all = await WithPartsAsync(units.Running, over);
+        _ = await _systemd.RunAsync(["systemctl", "reset-failed", "--", .. all], Systemctl.Limit, over);
+        await _systemd.OrderAsync("start", [units.Target, .. units.FilesystemChecks], over);
+        await _systemd.OrderAsync("start", units.Mounts, over);
+
+        // If all run there already, a failure would move the service away from what they have written.
+        if (Mounts.StrangerIn(definition) is { } stranger &&
+            (isNew || (await _systemd.ShowAsync([.. definition.Units], over)).Any(unit => unit.IsDown)))
+        {
+            return $"this node {stranger}";
+        }
+
+        string[][] stages = [.. definition.Units.Select(unit => (string[])[unit]), units.Address];
         foreach (string[] stage in stages)
         {
             await _systemd.OrderAsync("start", stage, over);
@@ -239,6 +242,7 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         // If the definition is lost, the target still ends all that requires it.
         ServiceDefinition definition = files.Installed.Read() ?? new() { Volumes = [] };
         ServiceUnits units = UnitsOf(service, definition);
+        await StopPartsAsync(definition, units, over);
 
         // The target's stop ends last, also if the stop of another unit has failed.
         await _systemd.OrderAsync("stop", [units.Target], over);
@@ -270,13 +274,8 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
             return $"does not permit the unit {unit}; {Advice("service-units")}";
         }
 
-        if (service.Mounts().Except(settings.ServiceMounts, StringComparer.Ordinal)
-            .FirstOrDefault() is { } mount)
-        {
-            return $"does not permit the mount point {mount}; {Advice("service-mounts")}";
-        }
-
-        return service.Mounts().Any() && !hasDevices ? "has no driver for block devices" : null;
+        return service.Mounts().Except(settings.ServiceMounts, StringComparer.Ordinal).FirstOrDefault()
+            is { } mount ? $"does not permit the mount point {mount}; {Advice("service-mounts")}" : null;
     }
 
     private async Task<string?> UnfitnessOfAddressAsync(PeerServiceRequest request)
@@ -287,6 +286,11 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         }
 
         FloatingAddress address = FloatingAddress.Find(text);
+        if (address.LinkProblem is { } noLink)
+        {
+            return noLink;
+        }
+
         ServiceFiles files = FilesOf(request.Service);
         if (files.Start is not null && files.Installed.Read()?.Address == text)
         {
@@ -312,25 +316,23 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
             ? $"finds another machine at {address.Address}; choose a free address" : null;
     }
 
-    private async Task<string?> RunCheckAsync(ServiceDefinition service, CancellationToken over)
+    // Nothing orders the parts of a unit among the other units, and systemd would unmount while they run.
+    private async Task StopPartsAsync(ServiceDefinition service, ServiceUnits units, CancellationToken over)
     {
-        if (service.CheckUnit() is { } unit)
+        if (await _systemd.PartsOfAsync([.. service.Units], over) is [])
         {
-            ChildResult result =
-                await _systemd.RunAsync(["systemctl", "start", "--", unit], Systemctl.Limit, over);
-            return result.ExitCode == 0 ? null : Systemctl.ComplaintOf(result);
+            return;
         }
 
-        if (service.CheckPort() is not { } port)
+        foreach (string unit in service.Units.Concat(units.Address).Reverse())
         {
-            return null;
+            string[] all = await WithPartsAsync([unit], over);
+            _ = await _systemd.RunAsync(["systemctl", "stop", "--", .. all], Timeout.InfiniteTimeSpan, over);
         }
-
-        var place =
-            new IPEndPoint(ServiceRules.ParseAddress(service.Address)?.Address ?? IPAddress.Loopback, port);
-        return await TcpProbe.RunAsync(place, s_connectLimit, time, over) == TcpAnswer.Accepted ? null
-            : $"nothing accepts a connection at {place}";
     }
+
+    private async Task<string[]> WithPartsAsync(string[] units, CancellationToken over) =>
+        [.. units, .. (await _systemd.PartsOfAsync(units, over)).Select(part => part.Name)];
 
     private ServiceFiles FilesOf(string service) =>
         _files.GetOrAdd(service, static (name, run) => new(run, name), settings.Run);

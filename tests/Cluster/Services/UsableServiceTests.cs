@@ -1,0 +1,106 @@
+using Ublk.Testing;
+using Ublk.Tests.Cluster.Findings;
+using Ublk.Tests.Cluster.Snapshots;
+using Xunit;
+
+namespace Ublk.Tests.Cluster.Services;
+
+/// <summary>A service counts as running only if its clients can use it, and harms no host.</summary>
+public sealed class UsableServiceTests
+{
+    [Fact]
+    public Task AFormerMountUnitIsRefused() => ServiceCluster.RunAsync(async cluster =>
+    {
+        TestSystemd systemd = cluster[cluster.Alpha];
+        string former = Path.Combine(systemd.Etc, "srv-old.mount");
+        await File.WriteAllTextAsync(former, "[Mount]\nWhat=/dev/drbd0\nWhere=/srv/old\n");
+        (await systemd.AskAsync("daemon-reload")).Done();
+        Outcome refused = await CreateAsync(cluster, "--volume wal:/srv/old");
+        Assert.Contains($"would use {former} instead of mounting the volume", refused.Error);
+    });
+
+    [Fact]
+    public Task TheAddressNeedsItsLinkAndSparesTheHostsOwn() => ServiceCluster.RunAsync(async cluster =>
+    {
+        // The clients' subnet lies within a larger one on another interface.
+        for (int at = 0; at < 3; at++)
+        {
+            await cluster.IpAsync(at, "address", "add", $"10.85.0.{at + 1}/16", "dev", "wire");
+            await cluster.IpAsync(at, "link", "add", "front", "up", "type", "veth", "peer", "name", "cable");
+            await cluster.IpAsync(at, "link", "set", "cable", "up");
+            await cluster.IpAsync(at, "address", "add", $"10.85.7.{at + 1}/24", "dev", "front");
+        }
+
+        (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
+        (await CreateAsync(cluster, "--unit app --address 10.85.7.50/24")).Done();
+        Assert.Contains("10.85.7.50", await AddressesAsync(0));
+
+        // As after 'ifdown; ifup', the service's address is back before the host's.
+        await cluster.IpAsync(0, "address", "flush", "dev", "front");
+        await Wait.UntilAsync(
+            async () => (await AddressesAsync(0)).Contains("10.85.7.50", StringComparison.Ordinal),
+            () => "the address is not renewed");
+        await cluster.IpAsync(0, "address", "add", "10.85.7.1/24", "dev", "front");
+        await alpha.DoAsync("service", "move", "web", "beta");
+        Assert.Contains("10.85.7.1/24", await AddressesAsync(0));
+
+        await cluster.IpAsync(0, "link", "set", "cable", "down");
+        await alpha.UntilPrintedAsync("service explain web", "has no carrier on front");
+        await cluster.IpAsync(1, "link", "set", "cable", "down");
+        Assert.Equal(cluster.Gamma.Name, await cluster.RunningElsewhereAsync(beta));
+        Assert.Contains("10.85.7.50", await AddressesAsync(2));
+
+        // With nowhere to go, it waits for the link.
+        await cluster.IpAsync(2, "link", "set", "cable", "down");
+        _ = await alpha.FindingAsync("data", "service-failed");
+        await cluster.IpAsync(2, "link", "set", "cable", "up");
+        _ = await cluster.RunningElsewhereAsync(beta);
+        _ = Assert.Single(cluster[cluster.Gamma].Starts);
+
+        async Task<string> AddressesAsync(int node) =>
+            (await cluster.IpAsync(node, "address", "show", "dev", "front")).Output;
+    });
+
+    [Fact]
+    public Task ATargetsPartsAreAwaitedAndChecked() => ServiceCluster.RunAsync(async cluster =>
+    {
+        const string Part = @"my\x2ddb.service";
+        string steps = $"{cluster.Alpha.Log}.steps";
+        foreach (TestNode node in cluster.All.Nodes)
+        {
+            await cluster[node].AddUnitAsync("stack.target", $"[Unit]\nWants={Part}\nAfter={Part}\n");
+            await cluster[node].AddUnitAsync(Part, $"""
+                [Unit]
+                PartOf=stack.target
+                [Service]
+                ExecStartPre=sh -c 'echo {node.Name} starts >>{steps}'
+                ExecStart=sleep 1d
+                ExecStop=sh -c 'ip address | grep {ServiceCluster.Address} >>{steps}; true'
+                ExecStop=sh -c 'sleep 5; echo {node.Name} has stopped >>{steps}'
+                """);
+            (await cluster[node].AskAsync("daemon-reload")).Done();
+        }
+
+        (await CreateAsync(cluster, $"--unit stack.target --address {ServiceCluster.Address}")).Done();
+        await cluster.Alpha.DoAsync("service", "move", "web", "beta");
+        Assert.Equal("alpha starts\nalpha has stopped\nbeta starts\n", await File.ReadAllTextAsync(steps));
+
+        (await cluster[cluster.Beta].AskAsync("kill", "--signal=KILL", Part)).Done();
+        _ = await cluster.RunningElsewhereAsync(cluster.Beta);
+    });
+
+    [Fact]
+    [Trait("Kind", "Long")]
+    public Task AUnitThatDiesEveryFifteenSecondsMoves() => ServiceCluster.RunAsync(async cluster =>
+    {
+        TestSystemd systemd = cluster[cluster.Alpha];
+        await systemd.ChangeUnitAsync("ExecStart=\nExecStart=sh -c 'sleep 15; exit 1'\nRestart=always");
+        (await CreateAsync(cluster, "--unit app")).Done();
+        await Wait.UntilAsync(() => systemd.Starts.Length > 2);
+        _ = await cluster.RunningElsewhereAsync(cluster.Alpha);
+        _ = await cluster.Alpha.FindingAsync("data", "service-failed-before");
+    });
+
+    private static Task<Outcome> CreateAsync(ServiceCluster cluster, string options) =>
+        cluster.Alpha.TypeAsync($"service create web --node alpha --volume data {options}");
+}
