@@ -1,4 +1,3 @@
-using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Wire;
 
