@@ -21,6 +21,11 @@ internal static class Program
             return await AddressHolder.RunAsync(address, lease);
         }
 
+        if (arguments is [ServiceGuard.Verb, string service, string run])
+        {
+            return await ServiceGuard.RunAsync(service, run);
+        }
+
         if (arguments is [FilesystemSync.Verb, .. var mounts])
         {
             return FilesystemSync.RunInChild(mounts);

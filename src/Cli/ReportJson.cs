@@ -17,5 +17,6 @@ namespace Ublk.Cli;
 [JsonSerializable(typeof(ReplicaVerdict))]
 [JsonSerializable(typeof(MetadataReport))]
 [JsonSerializable(typeof(NameReport))]
+[JsonSerializable(typeof(Service.PermitReport))]
 [JsonSerializable(typeof(ImportedAccess))]
 internal sealed partial class ReportJson : JsonSerializerContext;

@@ -45,9 +45,10 @@ internal sealed class ClusterServices
         SharingCheck.Map(rpcs, cluster);
         _services = new ServiceLoop(cluster);
         _services.Map(rpcs);
-        var services = new ServiceOperations(cluster);
-        services.Map(routes);
-        new TakeoverService(cluster, Operations.Attachments, services).Map(routes);
+        var reservations = new ServiceReservations(cluster);
+        reservations.Map(rpcs);
+        new ServiceOperations(cluster, reservations).Map(routes);
+        new TakeoverService(cluster, Operations.Attachments, new ServiceMoves(cluster)).Map(routes);
         rpcs.Map(PeerRemovalRequest.Rpc, new ReplicaRemover(cluster).RemoveAsync);
     }
 

@@ -49,7 +49,8 @@ internal sealed partial class ApplyPlanner
         else if (string.Join(", ", ServiceOptions.DifferencesOf(found, wanted)
             .Select(one => one.Change)) is { Length: > 0 } changes)
         {
-            Add(StepKind.SetService, $"change {changes}{(found.Node is null ? "" : ", and restart it")}");
+            bool restarts = found.Node is not null && !found.RunsAs(wanted);
+            Add(StepKind.SetService, $"change {changes}{(restarts ? ", and restart it" : "")}");
         }
     }
 }

@@ -105,11 +105,11 @@ internal sealed class FileFields
         return [.. items.Select(item => (item as FileValue.Scalar)?.Text?.Trim()).OfType<string>()];
     }
 
-    public int? Number(string key, int most) => Parsed<int>(
-        key, $"a whole number from 1 to {most}",
+    public int? Number(string key, int most, int least = 1) => Parsed<int>(
+        key, $"a whole number from {least} to {most}",
         text =>
             decimal.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out decimal number) &&
-            decimal.IsInteger(number) && number >= 1 && number <= most ? (int)number : null);
+            decimal.IsInteger(number) && number >= least && number <= most ? (int)number : null);
 
     public long? Size(string key) => Parsed<long>(
         key, "bytes, or a number with K, M, G or T, such as 512M or 1.5G",

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Ublk.Cli.Service;
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Key = Ublk.Cli.Apply.VolumeKeys;
@@ -10,7 +11,10 @@ namespace Ublk.Cli.Apply;
 internal static class ServiceFields
 {
     private static readonly string[] s_keys =
-        [Key.Name, Key.State, Key.Volumes, Key.Units, Key.Address, Key.Check, Key.Node];
+    [
+        Key.Name, Key.State, Key.Volumes, Key.MountOptions, Key.Units, Key.Address, Key.Check, Key.Hosts,
+        Key.StartTimeout, Key.StopTimeout, Key.MaxRestarts, Key.Node,
+    ];
 
     public static List<VolumeSpec> Read(FileFields top, FileProblems problems)
     {
@@ -34,34 +38,40 @@ internal static class ServiceFields
 
     public static JsonObject Of(ServiceView service)
     {
-        var json = new JsonObject
+        static JsonArray ListOf(IEnumerable<string> texts) => new([.. texts.Select(text => (JsonNode)text)]);
+        Dictionary<string, JsonNode?> all = new(StringComparer.Ordinal)
         {
             [Key.Name] = service.Name,
-            [Key.Volumes] = new JsonArray([.. service.Volumes.Select(one => (JsonNode)$"{one}")]),
-            [Key.Units] = new JsonArray([.. service.Units.Select(unit => (JsonNode)unit)]),
+            [Key.Volumes] = ListOf(service.Volumes.Select(one => $"{one}")),
+            [Key.MountOptions] = service.MountOptions,
+            [Key.Units] = ListOf(service.Units),
+            [Key.Address] = service.OtherAddresses is null ? service.Address : ListOf(service.Addresses()),
+            [Key.Check] = service.Check,
+            [Key.Hosts] = service.Hosts is null ? null : ListOf(service.Hosts),
+            [Key.StartTimeout] = service.StartSeconds is { } start ? $"{start}s" : null,
+            [Key.StopTimeout] = service.StopSeconds is { } stop ? $"{stop}s" : null,
+            [Key.MaxRestarts] = service.MaxRestarts,
         };
-        if (service.Address is not null)
-        {
-            json[Key.Address] = service.Address;
-        }
-
-        if (service.Check is not null)
-        {
-            json[Key.Check] = service.Check;
-        }
-
-        return json;
+        return new(all.Where(one => one.Value is not null));
     }
 
     private static VolumeSpec ServiceOf(FileFields fields)
     {
         string name = fields.Name(Key.Name) ?? "";
         bool isAbsent = fields.Word<EntryState>(Key.State) == EntryState.Absent;
+        string[] addresses = fields.Texts(Key.Address), mountOptions = fields.Texts(Key.MountOptions);
+        long? Seconds(string key) => fields.Parsed<long>(
+            key, "a duration such as 5m", text => Durations.TryParse(text, out long seconds) ? seconds : null,
+            ambiguityOf: Durations.AmbiguityOf);
         var service = new ServiceDefinition
         {
             Volumes = [.. fields.Texts(Key.Volumes).Select(ServiceOptions.VolumeOf)],
             Units = fields.Texts(Key.Units),
-            Address = fields.Text(Key.Address), Check = fields.Text(Key.Check),
+            MountOptions = mountOptions is [] ? null : string.Join(',', mountOptions),
+            Address = addresses.FirstOrDefault(), OtherAddresses = [.. addresses.Skip(1)],
+            Check = fields.Text(Key.Check), Hosts = fields.Texts(Key.Hosts),
+            StartSeconds = Seconds(Key.StartTimeout), StopSeconds = Seconds(Key.StopTimeout),
+            MaxRestarts = fields.Number(Key.MaxRestarts, ServiceRules.MostRestarts, least: 0),
         };
         fields.Refuse(Key.Name,
             isAbsent ? null : StandbyFields.ProblemOf(() => service = ServiceRequest.Plain(service)));

@@ -14,6 +14,11 @@ internal static class VolumeKeys
     public const string Units = "units";
     public const string Address = "address";
     public const string Check = "check";
+    public const string MountOptions = "mount-options";
+    public const string Hosts = "hosts";
+    public const string StartTimeout = "start-timeout";
+    public const string StopTimeout = "stop-timeout";
+    public const string MaxRestarts = "max-restarts";
     public const string Name = "name";
     public const string State = "state";
     public const string Size = "size";

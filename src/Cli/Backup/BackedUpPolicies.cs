@@ -32,7 +32,8 @@ internal sealed record BackedUpPolicies(
                 }),
             ],
             volume.Service is not { } name ? null : ServiceOptions.RequestOf(
-                name, await cluster.CallAsync(ServiceApi.Service.For(name), ended), node: null));
+                name, await cluster.CallAsync(ServiceApi.Service.For(name), ended) with { Hosts = null },
+                node: null));
     }
 
     /// <summary>What a backup has kept; nothing if an older release has made it.</summary>

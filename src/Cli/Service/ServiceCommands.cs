@@ -21,9 +21,10 @@ internal sealed class ServiceCommands(CompletionNames names)
     public Command Build() =>
         new Verb("service", "Keep volumes, units and an address together on one host",
             "The cluster moves a service as a whole when its host fails, shuts down or is maintained. " +
-            "Each node permits units and mount points in its own settings.")
+            "Each host permits units and mount points by itself.")
         {
-            Create(), List(), Explain(), Set(), Move(), Stop(), Start(), Pause(), Resume(), Delete(),
+            PermitCommand.Build(), Create(), List(), Explain(), Set(), Move(), Stop(), Start(), Pause(),
+            Resume(), Delete(),
         }.AsksDaemon();
 
     /// <summary>Waits until a service runs, unless --no-wait was given.</summary>
@@ -78,7 +79,10 @@ internal sealed class ServiceCommands(CompletionNames names)
     private static async Task<int> CreateAsync(AdminSession session, ServiceRequest request)
     {
         bool mayExist = session.Value(Idempotency.IfNotExists);
-        if ((mayExist ? await FindAsync(session, request.Name) : null) is not { } service)
+        ServiceView? service = mayExist ? await FindAsync(session, request.Name) : null;
+
+        // The request waits for a creation that has begun, or continues one that was interrupted.
+        if (service is null or { Node: null, State: ServiceState.Starting })
         {
             try
             {
@@ -119,9 +123,9 @@ internal sealed class ServiceCommands(CompletionNames names)
     private Command Set()
     {
         (Argument<string> name, ServiceOptions options) = (names.Service(), new());
-        var set = new Verb("set", "Change the parts of a service, and restart it",
-            "Each option replaces what the service has; 'none' removes the units, address or check. " +
-            "The volumes change only while the service is stopped.",
+        var set = new Verb("set", "Change the parts or the limits of a service",
+            "Each option replaces what the service has, and 'none' removes a part. New parts restart the " +
+            "service; new hosts and limits do not. The volumes change only while the service is stopped.",
             examples: ["service set pg --unit postgresql@17-main --unit pgbouncer"])
         {
             name,

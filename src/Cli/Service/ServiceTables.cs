@@ -53,10 +53,12 @@ internal static class ServiceTables
     {
         ServiceView service = explanation.Service;
         output.Row("service", $"{service.Name}: {ValueWords.Of(service.State)}");
-        output.Row("volumes", string.Join(' ', service.Volumes));
-        output.Row("units", string.Join(' ', service.Units.DefaultIfEmpty(ServiceOptions.None)));
-        output.Row("address", service.Address ?? ServiceOptions.None);
-        output.Row("check", service.Check ?? ServiceOptions.None);
+        foreach ((string key, string text) in service.Describe())
+        {
+            string absent = key == "hosts" ? "all" : ServiceOptions.None;
+            output.Row(key, text == "" ? absent : text);
+        }
+
         output.Say("");
         AdminTables.Findings(explanation.Findings, output);
     }

@@ -438,6 +438,7 @@ internal sealed record LeaderHint(string? Leader);
 [JsonSerializable(typeof(Revision))]
 [JsonSerializable(typeof(LeaderHint))]
 [JsonSerializable(typeof(PeerServiceRequest))]
+[JsonSerializable(typeof(PeerServiceName))]
 [JsonSerializable(typeof(ServiceFitness))]
 [JsonSerializable(typeof(PeerFilesystemRequest))]
 [JsonSerializable(typeof(Heartbeat))]

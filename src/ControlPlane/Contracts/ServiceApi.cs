@@ -26,7 +26,7 @@ internal static class ServiceApi
     public static Endpoint<Nothing, ServiceExplanation> ExplainService { get; } =
         new($"GET /v1/services/{ServiceName}/explain");
 
-    /// <summary>Replace a service's definition; if that differs, its host restarts the service</summary>
+    /// <summary>Replace a service's definition; other parts make its host restart the service</summary>
     /// <value>The service</value>
     public static Endpoint<ServiceDefinition, ServiceView> SetService { get; } =
         new($"PUT /v1/services/{ServiceName}", ServiceRequest.Plain);

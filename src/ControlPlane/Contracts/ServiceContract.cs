@@ -25,7 +25,7 @@ internal sealed record ServiceRequest : ServiceDefinition
     /// <exception cref="CommandException">It is not valid.</exception>
     public static ServiceDefinition Plain(ServiceDefinition given)
     {
-        var plain = new ServiceDefinition
+        ServiceDefinition plain = given.CopyTo(new ServiceDefinition { Volumes = [] }) with
         {
             Volumes =
             [
@@ -33,7 +33,8 @@ internal sealed record ServiceRequest : ServiceDefinition
                     one?.Mount is null ? one! : one with { Mount = ServiceRules.PlainPath(one.Mount) }),
             ],
             Units = [.. given.Units.Select(unit => ServiceRules.FullUnit(unit ?? ""))],
-            Address = given.Address,
+            OtherAddresses = given.OtherAddresses is [] ? null : given.OtherAddresses,
+            Hosts = given.Hosts is [] ? null : given.Hosts,
             Check = given.CheckUnit() is { } unit ? $"unit:{ServiceRules.FullUnit(unit)}" : given.Check,
         };
         return ServiceRules.ProblemOf(plain) is { } problem
@@ -79,7 +80,7 @@ internal sealed record ServiceView : ServiceDefinition
     /// <summary>Its name.</summary>
     public required string Name { get; init; }
 
-    /// <summary>Its host; absent while it is stopped.</summary>
+    /// <summary>Its host; absent while it has none.</summary>
     public string? Node { get; init; }
 
     /// <summary>What it does now.</summary>
@@ -91,7 +92,7 @@ internal sealed record ServiceView : ServiceDefinition
     /// <summary>Why it does not run, or what it waits for; absent if there is nothing to say.</summary>
     public string? Problem { get; init; }
 
-    /// <summary>The other data nodes.</summary>
+    /// <summary>The other data nodes that are among its hosts.</summary>
     public required IReadOnlyList<SpareHost> Spares { get; init; }
 
     /// <summary>The nodes on which it has failed recently.</summary>
@@ -147,6 +148,9 @@ internal sealed record ServiceStatus(
 /// <summary>Asks a node whether it could run a service with this definition.</summary>
 /// <param name="ProbesAddress">Whether it must also find that no other machine uses the address.</param>
 internal sealed record PeerServiceRequest(string Service, ServiceDefinition Definition, bool ProbesAddress);
+
+/// <summary>A request that only names a service.</summary>
+internal sealed record PeerServiceName(string Service);
 
 /// <summary>A node's answer to a <see cref="PeerServiceRequest"/>.</summary>
 /// <param name="Problem">Why it cannot, to follow its name; null if it can.</param>

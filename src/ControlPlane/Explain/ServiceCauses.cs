@@ -33,7 +33,7 @@ internal static class ServiceCauses
         {
             yield return Findings.Of(FindingCode.ServiceNoSpare, Severity.Warning,
                 $"no other node could take service {name} over: " +
-                $"{string.Join("; ", unfit.DefaultIfEmpty("the cluster has no other data node"))}.",
+                $"{string.Join("; ", unfit.DefaultIfEmpty(WhyAlone(service)))}.",
                 OperatorCommand.ListNodes);
         }
         else if (unfit.Length > 0)
@@ -50,6 +50,10 @@ internal static class ServiceCauses
         }
     }
 
+    /// <summary>Why a service has no spare nodes at all.</summary>
+    public static string WhyAlone(ServiceView service) =>
+        service.Hosts is null ? "the cluster has no other data node" : "no other node is among its hosts";
+
     private static Finding OfState(ServiceView service)
     {
         (string name, string? node) = (service.Name, service.Node);
@@ -58,7 +62,7 @@ internal static class ServiceCauses
         {
             ServiceState.Running => Findings.Of(FindingCode.ServiceRunning, Severity.Ok,
                 $"service {name} runs on node {node}" +
-                (service.Address is { } address ? $", at {address}." : "."), advice: null),
+                (service.Address is null ? "." : $", at {Phrase.And(service.Addresses())}."), advice: null),
             ServiceState.Stopped => Findings.Of(FindingCode.ServiceStopped, Severity.Note,
                 $"service {name} is stopped.", OperatorCommand.Service("start", name)),
             ServiceState.Failed => Findings.Of(FindingCode.ServiceFailed, Severity.Critical,
@@ -67,6 +71,8 @@ internal static class ServiceCauses
                 $"service {name} may or may not run on node {node}{why}", OperatorCommand.Status),
             ServiceState.Paused => Findings.Of(FindingCode.ServiceNotRunning, Severity.Note,
                 $"service {name} is on node {node}, where only systemd knows whether it runs.", advice: null),
+            _ when node is null => Findings.Of(FindingCode.ServiceNotRunning, Severity.Warning,
+                $"service {name} has no host yet{why}", OperatorCommand.Service("start", name)),
             _ => Findings.Of(FindingCode.ServiceNotRunning, Severity.Warning,
                 $"service {name} is {ValueWords.Of(service.State)} on node {node}{why}",
                 new Advice("systemctl list-jobs", node)),

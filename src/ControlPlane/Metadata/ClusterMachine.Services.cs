@@ -50,15 +50,26 @@ internal static partial class ClusterMachine
                 $"qublk service stop {before.Name}");
         }
 
+        if (state.Node(before?.HostIn(state) ?? 0) is { } host && !define.Definition.Allows(host))
+        {
+            return Change.Not(CommandStatus.Refused,
+                $"service {define.Service} is on node {host.Name}, which would not be among its hosts; " +
+                $"move it first: qublk service move {define.Service} {define.Definition.Hosts![0]}");
+        }
+
         if (before is null && state.Services.Count >= ServiceRules.MaxServices)
         {
             return Change.Not(CommandStatus.Refused, $"there are {state.Services.Count} services already");
         }
 
+        // Release 0.5 places a service anew also for the same definition.
         ulong now = state.Revision + 1;
+        bool goesOn = before is not null && before.Definition.RunsAs(define.Definition) &&
+            !before.Definition.IsSameAs(define.Definition);
         var service = new ServiceRecord
         {
-            Name = define.Service, Definition = define.Definition, DefinedAt = now, PlacedAt = now,
+            Name = define.Service, Definition = define.Definition, DefinedAt = now,
+            PlacedAt = goesOn ? before!.PlacedAt : now, ReservedBy = define.ReservedBy,
             IsPaused = before?.IsPaused ?? false, Departure = before?.Departure,
             HasLeftInOrder = before?.HasLeftInOrder ?? true, Version = now,
         };
@@ -90,7 +101,10 @@ internal static partial class ClusterMachine
                 Failover = FailoverPolicy.Auto, Failovers = null,
                 Attachment = volume.Attachment! with { Service = service.Name },
             }),
-            service with { PlacedAt = state.Revision + 1, IsPaused = false, FailedHosts = [] });
+            service with
+            {
+                PlacedAt = state.Revision + 1, IsPaused = false, FailedHosts = [], ReservedBy = null,
+            });
     }
 
     private static Change Apply(ClusterState state, ServiceRecord service, ChangeService change)

@@ -20,7 +20,13 @@ internal static class CommandLevels
         ChangeVolume { VerifiesEveryRead: not null } or ChangeVolume { IsConverted: not null } or
         CreateVolume { Policies.Scrub.IsNever: true } or SetPolicies { Policies.Scrub.IsNever: true } or
         ChangeStandby { Trouble: not null } or BeginRound { KeepsPoint: true } or
+        DefineService { ReservedBy: not null } or
+        DefineService { Definition: { MountOptions: not null } or { OtherAddresses: not null } } or
+        DefineService { Definition: { Hosts: not null } or { MaxRestarts: not null } } or
+        DefineService { Definition: { StartSeconds: not null } or { StopSeconds: not null } } or
         BeginStandby { Standby: { StoredTrouble: not null } or { KeptPoints: not null } } ||
+        (command is DefineService { Definition.Address: var address } &&
+            ServiceAddress.Parse(address)?.Interface is not null) ||
         (command is RecordSnapshots { Snapshots: { } all } &&
             all.Any(one => one?.Snapshot?.ExpiresAt is not null));
 
@@ -40,6 +46,7 @@ internal static class CommandLevels
             create with { Policies = (policies with { Scrub = null }).ToStore() },
         SetPolicies { Policies: { Scrub.IsNever: true } policies } set =>
             set with { Policies = (policies with { Scrub = null }).ToStore() },
+        DefineService define => define with { ReservedBy = null },
         EndJobStep end => end with { Cancels = false },
         ChangeStandby { Trouble: { } trouble } change =>
             change with { Trouble = null, Problem = ReleasedTexts.TextOf(trouble) },

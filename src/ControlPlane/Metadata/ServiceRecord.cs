@@ -2,44 +2,6 @@ using System.Text.Json.Serialization;
 
 namespace Ublk.ControlPlane.Metadata;
 
-/// <summary>A volume of a service.</summary>
-/// <param name="Volume">Its name.</param>
-/// <param name="Mount">Where its filesystem is mounted; absent if the units use the volume itself.</param>
-internal sealed record ServiceVolume(string Volume, string? Mount = null)
-{
-    public override string ToString() => Mount is null ? Volume : $"{Volume}:{Mount}";
-}
-
-/// <summary>What a service consists of.</summary>
-internal record ServiceDefinition
-{
-    /// <summary>The volumes, which are always on one node.</summary>
-    public required IReadOnlyList<ServiceVolume> Volumes { get; init; }
-
-    /// <summary>The systemd units, which start in this order after the mounts, and stop in reverse.</summary>
-    public IReadOnlyList<string> Units { get; set; } = [];
-
-    /// <summary>The floating IP address, with or without a prefix length; absent for none.</summary>
-    public string? Address { get; init; }
-
-    /// <summary>tcp:PORT, or unit:NAME for a oneshot unit that must succeed; absent for none.</summary>
-    public string? Check { get; init; }
-
-    public IEnumerable<string> Mounts() => Volumes.Select(one => one.Mount).OfType<string>();
-
-    /// <summary>The operator's units, with that of the check.</summary>
-    public IEnumerable<string> AllUnits() => CheckUnit() is { } check ? Units.Append(check) : Units;
-
-    public string? CheckUnit() => Check?.Split(':', 2) is ["unit", string unit] ? unit : null;
-
-    public int? CheckPort() =>
-        Check?.Split(':', 2) is ["tcp", string text] && ushort.TryParse(text, out ushort port) && port > 0
-            ? port : null;
-
-    public bool IsSameAs(ServiceDefinition other) => (Address, Check) == (other.Address, other.Check) &&
-        Volumes.SequenceEqual(other.Volumes) && Units.SequenceEqual(other.Units, StringComparer.Ordinal);
-}
-
 /// <summary>That a service is to leave its host. The host stops it, and the leader then places it.</summary>
 internal sealed record ServiceDeparture
 {
@@ -69,11 +31,16 @@ internal sealed record ServiceRecord
     /// <summary>Revision of the last change of its definition.</summary>
     public required ulong DefinedAt { get; init; }
 
-    /// <summary>Revision at which it last got a host or a definition. Each needs a new start.</summary>
+    /// <summary>Revision at which it last got a host or other parts. Each needs a new start.</summary>
     public required ulong PlacedAt { get; init; }
 
     /// <summary>Whether the cluster neither checks it nor moves it by itself.</summary>
     public bool IsPaused { get; init; }
+
+    /// <summary>
+    /// The node whose command brings its volumes to a host, or was interrupted at that; null for none.
+    /// </summary>
+    public uint? ReservedBy { get; init; }
 
     public ServiceDeparture? Departure { get; init; }
 
@@ -114,7 +81,10 @@ internal sealed record ServiceRecord
 internal sealed record DefineService(string Service, ulong Version, ServiceDefinition Definition)
     : ClusterCommand
 {
-    /// <summary>Whether a new service is started too, so that no other command comes between.</summary>
+    /// <inheritdoc cref="ServiceRecord.ReservedBy"/>
+    public uint? ReservedBy { get; init; }
+
+    /// <summary>Whether a new service is started too. The logs of release 0.5 have this.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool Starts { get; init; }
 }

@@ -1,7 +1,4 @@
 using System.Buffers;
-using System.Globalization;
-using System.Net;
-using System.Net.Sockets;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -14,8 +11,12 @@ internal static class ServiceRules
     /// <summary>Each node reports on each service in every heartbeat.</summary>
     public const int MaxServices = 100;
 
-    /// <summary>The most volumes of one service, and the most units.</summary>
+    /// <summary>The most volumes of one service, and the most units and addresses.</summary>
     public const int MaxParts = 16;
+
+    public const int MostRestarts = 1000;
+
+    private const long MostSeconds = 86_400;
 
     // systemd allows 255 characters, and a drop-in's directory needs two more.
     private const int MaxUnitLength = 250;
@@ -24,6 +25,15 @@ internal static class ServiceRules
     private static readonly SearchValues<char> s_unitLetters = SearchValues.Create(Letters + @":_.@-\");
     private static readonly SearchValues<char> s_pathLetters = SearchValues.Create(Letters + ":_.@-+/");
     private static readonly string[] s_unitTypes = [".service", ".mount", ".socket", ".target", ".timer"];
+
+    // Other options could give up flushes or the journal, or let a remote access reach the host's files.
+    private static readonly string[] s_mountOptions =
+    [
+        "noatime", "nodiratime", "relatime", "strictatime", "lazytime", "noexec", "discard", "nodiscard",
+        "acl", "user_xattr", "usrquota", "grpquota", "prjquota", "errors=remount-ro", "data=ordered",
+        "data=journal", "commit=", "stripe=", "inode64", "largeio", "swalloc", "allocsize=", "logbufs=",
+        "logbsize=", "compress=", "subvol=", "context=",
+    ];
 
     /// <summary>The name of a unit as systemctl reads it: one without a type is a service.</summary>
     public static string FullUnit(string unit) => HasType(unit) ? unit : $"{unit}.service";
@@ -41,30 +51,6 @@ internal static class ServiceRules
             '.' when at == 0 => @"\x2e",
             _ => $"{letter}",
         })) + ".mount";
-
-    /// <summary>Null if the text is not an address that a host can have in its subnet.</summary>
-    public static (IPAddress Address, int? PrefixBits)? ParseAddress(string? text)
-    {
-        string[] parts = text?.Split('/', 2) ?? [""];
-        if (!IPAddress.TryParse(parts[0], out IPAddress? address))
-        {
-            return null;
-        }
-
-        // The parser also accepts short and octal forms, ports and zones.
-        bool isHost = address.AddressFamily == AddressFamily.InterNetwork
-            ? address.ToString() == parts[0] && address.GetAddressBytes()[0] is > 0 and < 224 and not 127
-            : parts[0].All(letter => char.IsAsciiHexDigit(letter) || letter == ':') &&
-                address.GetAddressBytes()[0] is > 0 and < 0xFE;
-        if (parts.Length == 1)
-        {
-            return isHost ? (address, null) : null;
-        }
-
-        return isHost && parts[1].All(char.IsAsciiDigit) &&
-            int.TryParse(parts[1], NumberStyles.None, CultureInfo.InvariantCulture, out int bits) &&
-            bits > 0 && bits <= 8 * address.GetAddressBytes().Length ? (address, bits) : null;
-    }
 
     public static string? ProblemOfUnit(string? unit) =>
         unit is [not ('-' or '.' or '@'), ..] and { Length: <= MaxUnitLength } && HasType(unit) &&
@@ -88,6 +74,17 @@ internal static class ServiceRules
             return $"a service has 1 to {MaxParts} volumes, and at most {MaxParts} units";
         }
 
+        if (service.OtherAddresses is { } others && (service.Address is null || others.Count >= MaxParts))
+        {
+            return $"a service has a first address, and at most {MaxParts - 1} others";
+        }
+
+        if (service is { StartSeconds: < 1 or > MostSeconds } or { StopSeconds: < 1 or > MostSeconds } or
+            { MaxRestarts: < 0 or > MostRestarts })
+        {
+            return $"a service's timeouts are 1s to 1d, and it allows 0 to {MostRestarts} restarts";
+        }
+
         // Nodes permit units, and so also the addresses that come with them.
         if (service is { Address: not null, Units: [] })
         {
@@ -97,8 +94,12 @@ internal static class ServiceRules
         return service.Volumes.Select(one => ClusterRules.ProblemOfName(one.Volume))
             .Concat(service.Mounts().Select(ProblemOfMount))
             .Concat(service.AllUnits().Select(ProblemOfUnit))
-            .Append(service.Address is null || ParseAddress(service.Address) is not null ? null
-                : $"'{service.Address}' cannot be a floating address: use one such as 192.0.2.50/24")
+            .Concat(service.MountOptions?.Split(',').Select(ProblemOfMountOption) ?? [])
+            .Append(service.MountOptions is null || service.Mounts().Any() ? null
+                : "a service with mount options needs a volume with a mount point")
+            .Concat(service.Hosts?.DefaultIfEmpty("").Select(ClusterRules.ProblemOfName) ?? [])
+            .Concat(service.Addresses().Where(text => ServiceAddress.Parse(text) is null).Select(text =>
+                $"'{text}' cannot be a floating address: use one such as 192.0.2.50/24 or 192.0.2.50@eth1"))
             .Append(service.Check is null || (service.CheckPort(), service.CheckUnit()) is not (null, null)
                 ? null : $"'{service.Check}' is not a check: use tcp:PORT or unit:NAME")
             .FirstOrDefault(problem => problem is not null) ??
@@ -134,6 +135,16 @@ internal static class ServiceRules
         state.ServiceOf(volume) is not { Name: var service } ? null
             : $"volume {volume} belongs to service {service}; see 'qublk service delete --help'";
 
+    private static string? ProblemOfMountOption(string option)
+    {
+        bool isKnown = s_mountOptions.Any(known => known.EndsWith('=')
+            ? option.StartsWith(known, StringComparison.Ordinal) && option.Length <= MaxUnitLength &&
+                option.Length > known.Length && !option.AsSpan(known.Length).ContainsAnyExcept(s_pathLetters)
+            : option == known);
+        return isKnown ? null
+            : $"'{option}' cannot be a mount option of a service: use {string.Join(", ", s_mountOptions)}";
+    }
+
     private static bool HasType(string unit) =>
         s_unitTypes.Any(type => unit.EndsWith(type, StringComparison.Ordinal));
 
@@ -143,7 +154,7 @@ internal static class ServiceRules
         .. service.Volumes.Select(one => ($"volume {one.Volume}", $"volume {one.Volume}")),
         .. service.Mounts().Select(path => (MountUnitOf(path), $"mount point {path}")),
         .. service.AllUnits().Select(unit => (unit, $"unit {unit}")),
-        .. ParseAddress(service.Address) is var (address, _)
-            ? [($"address {address}", $"address {address}")] : Array.Empty<(string, string)>(),
+        .. service.Addresses().Select(text => $"address {ServiceAddress.Parse(text)?.Address}")
+            .Select(title => (title, title)),
     ];
 }

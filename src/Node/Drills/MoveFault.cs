@@ -52,7 +52,7 @@ internal sealed class MoveFault(ClusterAccess cluster, PeerDrillRequest request,
 
         if (request.Request.Service is { } service && isWanted())
         {
-            await new ServiceOperations(cluster).MoveAsync(service, new(), request.Roles.Host, default);
+            await new ServiceMoves(cluster).MoveAsync(service, new(), request.Roles.Host, default);
             _proof.Add($"service {service} has left its host");
         }
     }

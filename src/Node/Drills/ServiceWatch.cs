@@ -21,7 +21,7 @@ internal sealed class ServiceWatch(string name, ServiceDefinition service, TimeP
     public bool IsDown => Volatile.Read(ref _isDown);
 
     public static IPAddress AddressOf(ServiceDefinition service) =>
-        ServiceRules.ParseAddress(service.Address)!.Value.Address;
+        ServiceAddress.Parse(service.Address)!.Address;
 
     public async Task ProbeAsync()
     {

@@ -102,17 +102,21 @@ internal sealed record NodeSettings
     /// <summary>Program to run on volume events (<see cref="VolumeHook"/>); null for none.</summary>
     public string? Hook { get; init; }
 
-    /// <summary>The only units that services may start here.</summary>
+    /// <summary>Units that services may start here, beside those of <see cref="ServicePermits"/>.</summary>
     public IReadOnlyList<string> ServiceUnits { get; init; } = [];
 
-    /// <summary>The only places at which services may mount their volumes here.</summary>
+    /// <summary>The same for the places at which they may mount their volumes.</summary>
     public IReadOnlyList<string> ServiceMounts { get; init; } = [];
 
     /// <summary>Where systemd finds the units that the daemon writes for services.</summary>
     public string UnitDirectory { get; init; } = UsualUnitDirectory;
 
-    public ServiceSettings Services =>
-        new(Run, UnitDirectory, ServiceUnits, ServiceMounts, DefaultConfiguration);
+    /// <summary>The configuration file, which need not exist.</summary>
+    public string Configuration { get; init; } = DefaultConfiguration;
+
+    public ServiceSettings Services => new(Run, UnitDirectory, new(
+        Path.Combine(Path.GetDirectoryName(Configuration)!, "service-permits"),
+        [.. ServiceUnits, .. ServiceMounts]));
 
     /// <summary>Lifetime of the node certificates that this node issues.</summary>
     public required TimeSpan CertificateLife { get; init; }
@@ -158,6 +162,7 @@ internal sealed record NodeSettings
         IPAddress listen = Parse(configuration, "listen", IPAddress.Any, TryAddress, "an IP address");
         return new NodeSettings
         {
+            Configuration = Path.GetFullPath(file ?? DefaultConfiguration),
             Data = Parse(configuration, "data", UsualData, TryPath, "a path"),
             Run = Path.GetFullPath(Parse(configuration, "run", usualRun, TryPath, "a path")),
             Listen = listen,

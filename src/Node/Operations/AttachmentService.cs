@@ -35,6 +35,7 @@ internal sealed class AttachmentService(ClusterAccess cluster, RecentEvents even
         }
 
         AttachmentRules.RequireNoService(isRepeated ? null : VolumeIn(state, volume));
+        AttachmentRules.RequireNotReserved(state, new() { Volume = volume }, isForService: false);
         AttachmentRules.RequireHolder(state, VolumeIn(state, volume), request.Holder, node.Id);
         if (request.TakesOver)
         {

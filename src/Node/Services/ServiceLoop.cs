@@ -3,25 +3,15 @@ using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
 using Ublk.Node.Services.Host;
-using Ublk.Uring;
 
 namespace Ublk.Node.Services;
 
-/// <summary>Keeps a <see cref="ServiceRunner"/> for each service, and gives them their steps.</summary>
+/// <summary>Keeps a <see cref="ServiceRunner"/> going for each service, and reports their news.</summary>
 internal sealed class ServiceLoop(ClusterAccess cluster)
 {
-    // A failover waits for the step that finds the volumes served. A running service only renews its address.
-    private static readonly TimeSpan s_busyPause = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan s_runningPause = TimeSpan.FromMilliseconds(400);
-    private static readonly TimeSpan s_idlePause = TimeSpan.FromSeconds(2);
-
-    // Well within the 60 s that the daemon's unit has for its stop.
-    private static readonly TimeSpan s_leaveLimit = TimeSpan.FromSeconds(20);
-
+    private readonly Lock _lock = new();
     private readonly SortedDictionary<string, ServiceRunner> _runners = new(StringComparer.Ordinal);
-    private readonly SerialQueue _steps = new();
     private readonly SerialQueue _preparations = new();
-    private bool _isRestarting;
 
     private IServiceManager Manager => cluster.Node.ServiceManager;
 
@@ -35,7 +25,7 @@ internal sealed class ServiceLoop(ClusterAccess cluster)
             string volume = request.Volume.Volume;
             _ = RequestRules.Volume(volume);
 
-            // Two simultaneous creations would both find the volume blank, and format it.
+            // A command that has lost its reservation may still be formatting the volume.
             if (await _preparations.RunAsync(volume, () => PrepareAsync(request)) is { } problem)
             {
                 throw CommandException.Unchanged(problem);
@@ -45,21 +35,24 @@ internal sealed class ServiceLoop(ClusterAccess cluster)
 
     public async Task RunAsync(CancellationToken ending)
     {
-        foreach (string left in Manager.Installed)
-        {
-            _runners[left] = new ServiceRunner(left, cluster, Manager);
-        }
-
+        SortedDictionary<string, Task> loops = new(StringComparer.Ordinal);
         Task changed = Task.CompletedTask;
-        while (true)
+        for (IEnumerable<string> left = [.. Manager.Installed]; ; left = [])
         {
-            ending.ThrowIfCancellationRequested();
-            if (changed.IsCompleted)
+            ClusterState state = cluster.Metadata.State;
+            changed = changed.IsCompleted ? cluster.Metadata.ChangedAsync(state.Revision, ending) : changed;
+            foreach (string name in left.Concat(state.Services.Select(service => service.Name))
+                .Where(name => !loops.ContainsKey(name)))
             {
-                changed = cluster.Metadata.ChangedAsync(cluster.Metadata.State.Revision, ending);
+                loops[name] = FollowAsync(name, ending);
             }
 
-            _ = await Task.WhenAny([changed, .. await _steps.RunAsync(() => StepAsync(ending))]);
+            await await Task.WhenAny([changed, .. loops.Values]);
+            foreach ((string name, Task loop) in loops.Where(one => one.Value.IsCompleted).ToArray())
+            {
+                await loop;
+                _ = loops.Remove(name);
+            }
         }
     }
 
@@ -69,25 +62,14 @@ internal sealed class ServiceLoop(ClusterAccess cluster)
     /// </summary>
     public async Task LeaveAsync(CancellationToken ending)
     {
-        if (!await _steps.RunAsync(() => Task.FromResult(_runners.Values.Any(one => one.IsBusy))))
+        ServiceRunner[] busy;
+        lock (_lock)
         {
-            return;
+            busy = [.. _runners.Values.Where(runner => runner.IsBusy)];
         }
 
-        bool isShuttingDown = await Manager.IsShuttingDownAsync();
-        _ = await Polling.AskAsync(
-            () => _steps.RunAsync(async () =>
-            {
-                _isRestarting = !isShuttingDown;
-                foreach (ServiceRunner runner in _runners.Values)
-                {
-                    runner.IsShuttingDown |= isShuttingDown;
-                }
-
-                _ = await StepAsync(ending);
-                return _runners.Values.Any(one => one.IsLeaving);
-            }),
-            isLeaving => isLeaving, s_busyPause, s_leaveLimit, cluster.Time, ending);
+        bool isShuttingDown = busy is not [] && await Manager.IsShuttingDownAsync();
+        await Task.WhenAll(busy.Select(runner => runner.LeaveAsync(isShuttingDown, ending)));
     }
 
     // A volume is still blank if it has had only one attachment, and nobody was allowed to use that.
@@ -101,34 +83,27 @@ internal sealed class ServiceLoop(ClusterAccess cluster)
         return await Manager.PrepareAsync(request.Volume, isBlank);
     }
 
-    // Returns the tasks after each of which another step is due.
-    private async Task<Task[]> StepAsync(CancellationToken ending)
+    private async Task FollowAsync(string name, CancellationToken ending)
     {
-        foreach (ServiceRecord service in cluster.Metadata.State.Services.Where(
-            one => !_runners.ContainsKey(one.Name)))
+        var runner = new ServiceRunner(name, cluster, Report);
+        lock (_lock)
         {
-            _runners[service.Name] = new ServiceRunner(service.Name, cluster, Manager);
+            _runners[name] = runner;
         }
 
-        await Task.WhenAll(_runners.Values.Select(runner => runner.StepAsync(_isRestarting, ending)));
-        foreach (string done in _runners.Where(one => one.Value.IsDone).Select(one => one.Key).ToArray())
+        await runner.RunAsync(ending);
+        lock (_lock)
         {
-            _ = _runners.Remove(done);
+            _ = _runners.Remove(name);
         }
-
-        ServiceStatus[] news = [.. _runners.Values.Select(one => one.Status).OfType<ServiceStatus>()];
-        cluster.Node.Work.Services = news.Length == 0 ? null : news;
-        return _runners.Count == 0 ? [] :
-        [
-            Task.Delay(_runners.Values.Min(PauseOf), cluster.Time, ending),
-            .. _runners.Values.Select(one => one.Pending).OfType<Task>(),
-        ];
     }
 
-    private static TimeSpan PauseOf(ServiceRunner runner) => runner switch
+    private void Report()
     {
-        { IsBusy: false } => s_idlePause,
-        { IsEager: true } => s_busyPause,
-        _ => s_runningPause,
-    };
+        lock (_lock)
+        {
+            ServiceStatus[] news = [.. _runners.Values.Select(one => one.Status).OfType<ServiceStatus>()];
+            cluster.Node.Work.Services = news.Length == 0 ? null : news;
+        }
+    }
 }

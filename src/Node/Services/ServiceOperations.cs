@@ -10,9 +10,9 @@ using static Ublk.Node.Operations.ClusterAccess;
 namespace Ublk.Node.Services;
 
 /// <summary>Answers requests about services. Each changes the record, which the nodes then follow.</summary>
-internal sealed class ServiceOperations(ClusterAccess cluster)
+internal sealed class ServiceOperations(ClusterAccess cluster, ServiceReservations reservations)
 {
-    private static readonly TimeSpan s_lookPause = TimeSpan.FromSeconds(5);
+    private readonly ServiceMoves _moves = new(cluster);
 
     public void Map(AdminRoutes routes)
     {
@@ -28,11 +28,12 @@ internal sealed class ServiceOperations(ClusterAccess cluster)
         routes.Map(ServiceApi.Service, call => ViewAsync(NameOf(call), Task.CompletedTask, call.Ended));
         routes.Map(ServiceApi.ExplainService, call => ExplainAsync(NameOf(call), call.Ended));
         routes.Map(ServiceApi.CreateService, (call, request) =>
-            ViewAsync(request.Name, CreateAsync(request), call.Ended));
-        MapChange(ServiceApi.SetService, (name, definition, _) => SetAsync(name, definition));
-        MapChange(ServiceApi.StartService, (name, request, _) => StartAsync(name, request.Node));
+            ViewAsync(request.Name, CreateAsync(request, call.Ended), call.Ended));
+        MapChange(ServiceApi.SetService, SetAsync);
+        MapChange(ServiceApi.StartService, (name, request, ended) => StartAsync(name, request.Node, ended));
         MapChange(
-            ServiceApi.MoveService, (name, request, ended) => MoveAsync(name, request, from: null, ended));
+            ServiceApi.MoveService,
+            (name, request, ended) => _moves.MoveAsync(name, request, from: null, ended));
         MapChange(ServiceApi.StopService, (name, request, ended) => StopAsync(name, request.IsForced, ended));
         MapPause(ServiceApi.PauseService, isPaused: true);
         MapPause(ServiceApi.ResumeService, isPaused: false);
@@ -43,134 +44,62 @@ internal sealed class ServiceOperations(ClusterAccess cluster)
         throw new CommandException(
             ExitCode.NotFound, $"there is no service {name}", "see 'qublk service list'");
 
-    /// <summary>Returns when another node is the service's host.</summary>
-    /// <param name="from">The only node that it is to leave; null for any.</param>
-    public async Task MoveAsync(string name, ServiceMove request, uint? from, CancellationToken ended)
+    private async Task StopAsync(string name, bool isForced, CancellationToken ended)
     {
-        ObservedCluster observed = await cluster.ReadAsync(ended);
-        ServiceView view = observed.ViewOf(ServiceIn(observed.State, name));
-        uint? host = ServiceIn(observed.State, name).HostIn(observed.State);
-        NodeRecord? to = request.Node is null ? null : DataNodeIn(observed.State, request.Node);
-        if (host is null && from is null)
-        {
-            throw CommandException.Unchanged(
-                $"service {name} is stopped", $"start it: qublk service start {name}");
-        }
-
-        if (host == to?.Id || host != (from ?? host))
-        {
-            return;
-        }
-
-        if (from is not null && view.IsPaused)
-        {
-            throw new CommandException(
-                ExitCode.Busy, $"service {name} is paused, so the cluster does not move it",
-                $"move it with 'qublk service move {name}', or end the pause: qublk service resume {name}");
-        }
-
-        // The leader checks this too, but only after the service has stopped.
-        SpareHost[] spares = [.. view.Spares.Where(one => one.Node == (to?.Name ?? one.Node))];
-        if (spares.All(one => one.Problem is not null))
-        {
-            throw CommandException.Unchanged($"service {name} cannot move: " + string.Join("; ",
-                spares.Select(one => $"node {one.Node} {one.Problem}")
-                    .DefaultIfEmpty("there is no other node")));
-        }
-
-        await DepartAsync(
-            name, new() { Node = to?.Id, IsForced = request.IsForced },
-            now => now is not null && (to is null ? now != host : now == to.Id), ended);
+        await reservations.ClearAsync(name, ended);
+        await _moves.StopAsync(name, isForced, ended);
     }
 
-    /// <summary>Returns when the service has left a silent node, also if it is paused.</summary>
-    public Task TakeOverAsync(string name, uint from, uint to, CancellationToken ended) =>
-        DepartAsync(name, new() { Node = to }, host => host != from, ended);
-
-    private Task StopAsync(string name, bool isForced, CancellationToken ended) =>
-        DepartAsync(name, new() { Stops = true, IsForced = isForced }, host => host is null, ended);
-
-    private async Task DepartAsync(
-        string name, ServiceDeparture departure, Func<uint?, bool> isReached, CancellationToken ended)
-    {
-        bool IsReached(ClusterState state) => isReached(ServiceIn(state, name).HostIn(state));
-        await cluster.UpdateAsync(
-            state => Task.FromResult<ClusterCommand?>(
-                ServiceIn(state, name) is var service && IsReached(state) && service.Departure is null ? null
-                    : new ChangeService(name, service.Version) { Departure = departure }),
-            ended);
-        ClusterState now = cluster.Metadata.State;
-        while (ServiceIn(now, name).Departure is not null)
+    private Task CreateAsync(ServiceRequest request, CancellationToken ended) => reservations.StartAsync(
+        request.Name, request.Node,
+        state =>
         {
-            // The read fails if the metadata has lost its leader, without which nothing would happen.
-            using var looked = CancellationTokenSource.CreateLinkedTokenSource(ended);
-            await cluster.Metadata.ChangedAsync(now.Revision, looked.Token)
-                .WaitAtMostAsync(s_lookPause, cluster.Time, ended);
-            await looked.CancelAsync();
-            now = await cluster.Metadata.ReadAsync(ended);
-        }
+            // The same command continues a creation that was interrupted.
+            ServiceDefinition definition = ServiceRequest.Plain(request);
+            ulong version = state.Service(request.Name) is { ReservedBy: not null } begun &&
+                begun.Definition.IsSameAs(definition) ? begun.Version : 0;
+            return Accepted(state, new(request.Name, version, definition));
+        },
+        ended);
 
-        if (!IsReached(now))
-        {
-            ServiceRecord service = ServiceIn(now, name);
-            string? host = now.Node(service.HostIn(now) ?? 0)?.Name;
-            throw new CommandException(ExitCode.Busy, service.Refusal is { } why
-                ? $"service {name} stays on node {host}, which starts it again: {why}"
-                : $"service {name} has gone another way meanwhile; see 'qublk service explain {name}'");
-        }
-    }
-
-    private async Task CreateAsync(ServiceRequest request)
-    {
-        ClusterState state = await cluster.Metadata.ReadAsync();
-        var define = new DefineService(request.Name, Version: 0, ServiceRequest.Plain(request));
-        RequireAccepted(state, define);
-        if (!await new ServiceStarter(cluster, request.Name, define.Definition)
-            .TryStartAsync(state, request.Node, define with { Starts = true }))
-        {
-            // This refuses the name, unless the other command's service was deleted again.
-            await CreateAsync(request);
-        }
-    }
-
-    private async Task StartAsync(string name, string? node)
-    {
-        ClusterState state = await cluster.Metadata.ReadAsync();
-        ServiceRecord service = ServiceIn(state, name);
-        if (service.HostIn(state) is not { } host)
-        {
-            if (!await new ServiceStarter(cluster, name, service.Definition)
-                .TryStartAsync(state, node, new StartService(name, service.Version)))
-            {
-                await StartAsync(name, node);
-            }
-        }
-        else if (node is not null && NodeIn(state, node).Id != host)
-        {
-            throw CommandException.Unchanged(
-                $"service {name} is on node {state.Node(host)?.Name}",
-                $"to move it: qublk service move {name} {node}");
-        }
-    }
-
-    private Task SetAsync(string name, ServiceDefinition definition) => cluster.UpdateAsync(
-        async state =>
+    private Task StartAsync(string name, string? node, CancellationToken ended) => reservations.StartAsync(
+        name, node,
+        state =>
         {
             ServiceRecord service = ServiceIn(state, name);
-            if (service.Definition.IsSameAs(definition))
+            if (service.HostIn(state) is not { } host)
             {
-                return null;
+                return new(name, service.Version, service.Definition);
             }
 
-            var define = new DefineService(name, service.Version, definition);
-            RequireAccepted(state, define);
-            bool isNewAddress = ServiceRules.ParseAddress(definition.Address)?.Address
-                .Equals(ServiceRules.ParseAddress(service.Definition.Address)?.Address) == false;
-            await new ServiceStarter(cluster, name, definition)
-                .CheckAsync(state.Node(service.HostIn(state) ?? 0), isNewAddress);
-            return define;
+            return node is null || NodeIn(state, node).Id == host ? null : throw CommandException.Unchanged(
+                $"service {name} is on node {state.Node(host)?.Name}",
+                $"to move it: qublk service move {name} {node}");
         },
-        default);
+        ended);
+
+    private async Task SetAsync(string name, ServiceDefinition definition, CancellationToken ended)
+    {
+        await reservations.ClearAsync(name, ended);
+        await cluster.UpdateAsync(
+            async state =>
+            {
+                ServiceRecord service = ServiceIn(state, name);
+                if (service.Definition.IsSameAs(definition))
+                {
+                    return null;
+                }
+
+                DefineService define = Accepted(state, new(name, service.Version, definition));
+                if (!service.Definition.RunsAs(definition))
+                {
+                    await new ServiceStarter(cluster, name, definition).CheckAsync(service, state);
+                }
+
+                return define;
+            },
+            default);
+    }
 
     private Task PauseAsync(string name, bool isPaused) => cluster.UpdateAsync(
         state => Task.FromResult<ClusterCommand?>(
@@ -186,12 +115,21 @@ internal sealed class ServiceOperations(ClusterAccess cluster)
                 new DeleteService(name, ServiceIn(state, name).Version)), ended);
     }
 
-    private static void RequireAccepted(ClusterState state, DefineService define)
+    private static DefineService Accepted(ClusterState state, DefineService define)
     {
         if (ClusterMachine.Apply(state, define).Answer is { Status: not CommandStatus.Done } refusal)
         {
             throw AttachmentRules.Refusal(refusal);
         }
+
+        // A host that it has already may have left the cluster since.
+        IReadOnlyList<string> known = state.Service(define.Service)?.Definition.Hosts ?? [];
+        foreach (string host in define.Definition.Hosts?.Except(known, StringComparer.Ordinal) ?? [])
+        {
+            _ = DataNodeIn(state, host);
+        }
+
+        return define;
     }
 
     private async Task<ServiceView> ViewAsync(string name, Task change, CancellationToken ended)

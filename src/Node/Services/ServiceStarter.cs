@@ -1,8 +1,8 @@
+using System.Net;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
-using Ublk.Uring;
 using static Ublk.Node.Operations.ClusterAccess;
 
 namespace Ublk.Node.Services;
@@ -13,47 +13,30 @@ namespace Ublk.Node.Services;
 /// </summary>
 internal sealed class ServiceStarter(ClusterAccess cluster, string name, ServiceDefinition service)
 {
-    private static readonly TimeSpan s_rivalPause = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan s_rivalLimit = TimeSpan.FromSeconds(10);
-
-    // The time from another command's attach until it begins to format. Some refusals come that much later.
-    private static readonly TimeSpan s_formatLimit = TimeSpan.FromSeconds(3);
-
-    /// <param name="before">The state in which the service had no host.</param>
-    /// <param name="wanted">The name of the host; null to choose one.</param>
-    /// <param name="start">Starts the service, once its volumes are attached.</param>
-    /// <returns>False if a simultaneous command has started a service of this name instead.</returns>
-    public async Task<bool> TryStartAsync(ClusterState before, string? wanted, ClusterCommand start)
+    public static void RequireAllowed(string name, ServiceDefinition service, NodeRecord node)
     {
-        try
+        if (!service.Allows(node))
         {
-            await StartAsync(wanted, start);
-            return true;
-        }
-        catch (CommandException refused) when (refused.Code == ExitCode.Busy)
-        {
-            bool HasHost(ClusterState state) => state.Service(name)?.HostIn(state) is not null;
-            bool HasRival(ClusterState state) => service.Volumes.Any(one =>
-                state.Volume(one.Volume)?.Attachment is { IsTemporary: false, Service: null } now &&
-                now.Epoch > before.Volume(one.Volume)?.Epoch);
-            if (HasHost(await Polling.AskAsync(
-                () => cluster.Metadata.ReadAsync(), state => !HasHost(state) && HasRival(state), s_rivalPause,
-                s_rivalLimit, cluster.Time, CancellationToken.None)))
-            {
-                return false;
-            }
-
-            throw;
+            throw CommandException.Unchanged(
+                $"service {name} may run only on {Phrase.Or(service.Hosts!)}, not on node {node.Name}");
         }
     }
 
     /// <summary>Makes sure that its host can run it or, if it has none, that some node can.</summary>
-    public async Task CheckAsync(NodeRecord? host, bool probesAddress) => await ChooseAsync(
-        host is null
-            ? HostsFor(await cluster.ReadAsync(default, QueryTimeout.Short), [], wanted: null) : [host],
-        probesAddress);
+    /// <param name="before">The service with the definition that is to be replaced.</param>
+    public async Task CheckAsync(ServiceRecord before, ClusterState state)
+    {
+        static IEnumerable<IPAddress> AddressesOf(ServiceDefinition one) =>
+            one.Addresses().Select(text => ServiceAddress.Parse(text)!.Address);
+        NodeRecord[] hosts = state.Node(before.HostIn(state) ?? 0) is { } host ? [host]
+            : HostsFor(await cluster.ReadAsync(default, QueryTimeout.Short), [], wanted: null);
+        _ = await ChooseAsync(
+            hosts, probesAddress: AddressesOf(service).Except(AddressesOf(before.Definition)).Any());
+    }
 
-    private async Task StartAsync(string? wanted, ClusterCommand start)
+    /// <param name="wanted">The name of the host; null to choose one.</param>
+    /// <param name="version">That of the service's record, which the caller has reserved.</param>
+    public async Task StartAsync(string? wanted, ulong version)
     {
         ObservedCluster observed = await cluster.ReadAsync(CancellationToken.None, QueryTimeout.Short);
         VolumeRecord[] volumes =
@@ -84,11 +67,13 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
 
                 if (part.Mount is not null)
                 {
-                    await PrepareFilesystemAsync(host, volume, part, isOwn: attached.Contains(volume));
+                    string? blankId = attached.Contains(volume) && IsBlank(volume) ? volume.Id : null;
+                    _ = await cluster.AskAsync(
+                        host.Id, NodeRpcs.PrepareFilesystem, new(part, blankId), CancellationToken.None);
                 }
             }
 
-            _ = await cluster.ExecuteAsync(start, default);
+            _ = await cluster.ExecuteAsync(new StartService(name, version), default);
         }
         catch (Exception failure) when (ExitCodes.Of(failure) is not null)
         {
@@ -96,19 +81,6 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }
-    }
-
-    // isOwn tells whether this command has made the volume's attachment.
-    private async Task PrepareFilesystemAsync(
-        NodeRecord host, VolumeRecord volume, ServiceVolume part, bool isOwn)
-    {
-        var request = new PeerFilesystemRequest(part, isOwn && IsBlank(volume) ? volume.Id : null);
-
-        // A first attachment may be that of a simultaneous command, which is about to format the volume.
-        bool mayGetFormatted = !isOwn && volume.Epoch <= ClusterRules.EpochsAtOnce;
-        _ = await new Retry(s_rivalPause, cluster.Time) { Limit = s_formatLimit }.CallAsync(
-            () => cluster.AskAsync(host.Id, NodeRpcs.PrepareFilesystem, request, default),
-            busy => mayGetFormatted && ExitCodes.Of(busy) == ExitCode.Busy, CancellationToken.None);
     }
 
     private static bool IsBlank(VolumeRecord volume) => volume is { Epoch: 0, Origin: null, Restored: null };
@@ -145,6 +117,7 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
 
         if (host is not null)
         {
+            RequireAllowed(name, service, host);
             return ClusterRules.ProblemOfStanding(host) is { } problem
                 ? throw CommandException.Unchanged(problem) : [host];
         }
@@ -152,7 +125,7 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
         return
         [
             .. state.Nodes.Where(node => node.TakesData && observed.ReportOf(node.Id) is not null)
-                .OrderByDescending(
+                .Where(service.Allows).OrderByDescending(
                     node => volumes.Count(one => one.Replicas.Any(replica => replica.Node == node.Id)))
                 .ThenBy(node => node.Id != cluster.Node.Identity.Node),
         ];
@@ -173,11 +146,11 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
             problems.Add($"node {node.Name} {answer.Problem}");
         }
 
-        throw CommandException.Unchanged(problems.FirstOrDefault("no active node answers") +
+        throw CommandException.Unchanged(problems.FirstOrDefault("no active node that may run it answers") +
             (problems.Count > 1 ? "; no other node can run the service either" : ""));
     }
 
-    // A simultaneous command may have attached the volume too, and started its service.
+    // The start may have succeeded without an answer, or another command may have taken the reservation.
     private async Task DetachAsync(VolumeRecord before, NodeRecord host)
     {
         ClusterState state = await cluster.Metadata.ReadAsync();

@@ -10,7 +10,7 @@ namespace Ublk.Node.Services;
 
 /// <summary>Takes over all volumes and services of a dead host, each as its own command would.</summary>
 internal sealed class TakeoverService(
-    ClusterAccess cluster, AttachmentService attachments, ServiceOperations services)
+    ClusterAccess cluster, AttachmentService attachments, ServiceMoves services)
 {
     // Each takeover waits about 2 s for the old writer's lease, so many run together.
     private const int MostAtOnce = 32;

@@ -39,7 +39,7 @@ internal static class NodePlans
         {
             return goal.Act(ActionKind.MoveVolume, $"moving service {service} to another node",
                 (operations, ended) =>
-                    new ServiceOperations(operations.Cluster).MoveAsync(service, new(), from.Node, ended));
+                    new ServiceMoves(operations.Cluster).MoveAsync(service, new(), from.Node, ended));
         }
 
         // The work that needs a temporary attachment makes another one elsewhere.

@@ -49,12 +49,21 @@ internal static class AttachmentRules
     }
 
     /// <summary>
-    /// Keeps other users from an attachment that was made for a service, until that service has started. The
-    /// command that starts it may still format or detach the volume.
+    /// Keeps other users from a volume that was reserved or attached for a service, until that has started.
+    /// The command that starts it may still format or detach the volume.
     /// </summary>
     /// <param name="isForService">Whether the existing attachment was made for a service.</param>
     public static void RequireNotReserved(ClusterState state, PeerAttachRequest request, bool isForService)
     {
+        if (request.IsForService != true &&
+            state.ServiceOf(request.Volume) is { ReservedBy: not null, Name: var service })
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"volume {request.Volume} is reserved for a service that has not started yet",
+                "wait for the command that starts the service; if that has failed, run: " +
+                $"qublk service stop {service}");
+        }
+
         if (isForService && request.IsForService != true &&
             state.Volume(request.Volume)?.Attachment?.Service is null)
         {

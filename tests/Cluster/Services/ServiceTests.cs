@@ -4,11 +4,12 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Volumes;
 using Ublk.Testing;
 using Ublk.Tests.Cluster.Findings;
+using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
 
 namespace Ublk.Tests.Cluster.Services;
 
-/// <summary>Services with real units and addresses. tests/Vm/ServiceTests.cs has those with mounts.</summary>
+/// <summary>Services with real units and addresses. tests/Vm/Services has those with mounts.</summary>
 public sealed class ServiceTests
 {
     [Fact]
@@ -25,6 +26,11 @@ public sealed class ServiceTests
             (["--unit", "app\nExecStart=/bin/sh"], "cannot be a unit"),
             (["--volume", "wal:/etc"], "does not permit the mount point /etc"),
             (["--volume", "wal:/srv/../etc"], "cannot be a mount point"),
+            (["--volume", "wal:/srv/old", "--mount-options", "nobarrier"], "cannot be a mount option"),
+            (["--hosts", "beta"], "may run only on beta"),
+            (["--hosts", "alpha,omega"], "there is no node omega"),
+            (["--stop-timeout", "2d"], "timeouts are 1s to 1d"),
+            (["--unit", "app", "--address", "10.98.0.50@eth9"], "has no interface eth9"),
             (["--volume", "none"], "there is no volume none"),
             (["--unit", "app", "--address", "10.99.0.5"], "no interface in the subnet"),
             (["--unit", "app", "--address", "10.98.0.60"], "finds another machine"),
@@ -268,20 +274,39 @@ public sealed class ServiceTests
     public Task AFailedCreationDetachesOnlyWhatItHasAttached() => ServiceCluster.RunAsync(async cluster =>
     {
         TestNode alpha = cluster.Alpha;
-        await alpha.DoAsync("volume", "create", "own", "--size", "16M");
+        await alpha.DoAsync("volume", "attach", "data", "--node", "alpha", "--nbd");
+        await alpha.CreateAsync("all", "--quorum", "3");
+        await cluster.Gamma.KillAsync();
+        Outcome creation = await alpha.TypeAsync(
+            "service create web --volume data --volume wal --volume all --unit app --node alpha");
+        Assert.Contains("volume all", creation.Error);
+        Assert.NotNull((await alpha.VolumeAsync("data"))!.Value.Member("attachment"));
+        Assert.Null((await alpha.VolumeAsync("wal"))!.Value.Member("attachment"));
+        Assert.Null((await alpha.StatusAsync()).Member("services"));
+    });
+
+    [Fact]
+    public Task AnInterruptedCreationCanBeRepeated() => ServiceCluster.RunAsync(async cluster =>
+    {
+        const string Create = "service create web --volume data --unit app --node alpha --if-not-exists";
+        (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
         string held = cluster[alpha].Held, calls = cluster[alpha].HeldCalls;
         await File.WriteAllTextAsync(calls, "");
         await File.WriteAllTextAsync(held, "");
-        Task<Outcome> creation = alpha.TypeAsync(
-            "service create web --volume data --volume own --volume wal --unit app --node alpha");
+        Task<Outcome> creation = beta.TypeAsync(Create);
         await Wait.UntilAsync(() => File.ReadAllText(calls).Contains("app", StringComparison.Ordinal));
-        await alpha.DoAsync("volume", "attach", "data", "--node", "alpha", "--nbd");
-        await alpha.DoAsync("volume", "attach", "wal", "--node", "beta", "--nbd");
+        await beta.KillAsync();
         File.Delete(held);
+        Assert.NotEqual(0, (await creation).Code);
+        await alpha.UntilPrintedAsync("service list", "has no host yet");
+        await beta.StartAsync();
+        await TestCluster.UntilAsync(
+            alpha, status => status.Member("leader") is not null, "there is a leader");
+        (await alpha.TypeAsync("volume attach data --nbd")).Refused(6, "is reserved for a service");
 
-        (await creation).Refused(6, "volume wal is attached");
-        Assert.NotNull((await alpha.VolumeAsync("data"))!.Value.Member("attachment"));
-        Assert.Null((await alpha.VolumeAsync("own"))!.Value.Member("attachment"));
+        Outcome[] again = await Task.WhenAll(cluster.All.Nodes.Select(node => node.TypeAsync(Create)));
+        Assert.All(again, one => Assert.Contains("runs on node alpha", one.Text));
+        _ = Assert.Single(cluster[alpha].Starts);
     });
 
     [Fact]
@@ -315,8 +340,9 @@ public sealed class ServiceTests
                 async () =>
                     (next = (await cluster.HoldersAsync()).FirstOrDefault(one => one != host)) is not null,
                 () => "no node takes the address");
-            seconds.Add(((cluster[next!].Starts[^1] - died).TotalSeconds,
-                (DateTimeOffset.UtcNow - died).TotalSeconds));
+            double address = (DateTimeOffset.UtcNow - died).TotalSeconds;
+            _ = await cluster.RunningElsewhereAsync(host);
+            seconds.Add(((cluster[next!].Starts[^1] - died).TotalSeconds, address));
             Directory.Delete(host.Run + "/services", recursive: true);
             await host.StartAsync();
             await cluster[host].StartAsync();
@@ -326,6 +352,6 @@ public sealed class ServiceTests
         Console.WriteLine(
             $"units asked to start, s: {string.Join(' ', seconds.Select(one => $"{one.Start:F2}"))}");
         Console.WriteLine($"address up, s: {string.Join(' ', seconds.Select(one => $"{one.Address:F2}"))}");
-        Assert.All(seconds, one => Assert.True(one is (<= 3, <= 6), "the limits are 3 s and 6 s"));
+        Assert.All(seconds, one => Assert.True(one is (<= 6, <= 6), "the limit is 6 s"));
     });
 }

@@ -35,7 +35,7 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
     public string[] Variables =>
     [
         "env", $"PATH={Home}:{Environment.GetEnvironmentVariable("PATH")}",
-        $"QUBLK_UNIT_DIRECTORY={Units}", "QUBLK_SERVICE_UNITS=app,absent,stack.target",
+        $"QUBLK_UNIT_DIRECTORY={Units}", "QUBLK_SERVICE_UNITS=app,absent,stack.target,probe",
         "QUBLK_SERVICE_MOUNTS=/srv/old",
     ];
 
@@ -95,6 +95,9 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
             },
         }.Start();
         await Wait.UntilAsync(() => IsActiveAsync("basic.target"), () => "systemd does not start");
+
+        // The guard of a service calls systemctl too.
+        (await AskAsync("set-environment", Variables[1])).Done();
     }
 
     public Task AddUnitAsync(string name, string text) =>

@@ -75,8 +75,8 @@ public sealed class UsableServiceTests
                 [Service]
                 ExecStartPre=sh -c 'echo {node.Name} starts >>{steps}'
                 ExecStart=sleep 1d
-                ExecStop=sh -c 'ip address | grep {ServiceCluster.Address} >>{steps}; true'
-                ExecStop=sh -c 'sleep 5; echo {node.Name} has stopped >>{steps}'
+                ExecStop=sh -c 'sleep 5; ip address | grep -q {ServiceCluster.Address}'
+                ExecStop=sh -c 'echo {node.Name} has stopped >>{steps}'
                 """);
             (await cluster[node].AskAsync("daemon-reload")).Done();
         }
@@ -99,6 +99,74 @@ public sealed class UsableServiceTests
         await Wait.UntilAsync(() => systemd.Starts.Length > 2);
         _ = await cluster.RunningElsewhereAsync(cluster.Alpha);
         _ = await cluster.Alpha.FindingAsync("data", "service-failed-before");
+    });
+
+    [Fact]
+    public Task AUnitCanBindEachAddress() => ServiceCluster.RunAsync(async cluster =>
+    {
+        for (int at = 0; at < 3; at++)
+        {
+            await cluster.IpAsync(at, "link", "add", "front", "up", "type", "veth", "peer", "name", "cable");
+            await cluster.IpAsync(at, "link", "set", "cable", "up");
+            await cluster[cluster.All.Nodes[at]].ChangeUnitAsync(
+                $"Type=forking\nExecStart=\nExecStart=nbdkit --ipaddr {ServiceCluster.Address} null\n" +
+                "ExecStartPost=nbdkit --ipaddr 203.0.113.7 null");
+        }
+
+        (await CreateAsync(
+            cluster, $"--unit app --address {ServiceCluster.Address} --address 203.0.113.7@front")).Done();
+        await cluster.SettleAsync();
+        cluster.All.Network.Plug(0, isIn: false);
+        TestNode next = await cluster.NextHostAsync(cluster.Alpha);
+        _ = Assert.Single(cluster[next].Starts);
+        int place = next == cluster.Beta ? 1 : 2;
+        Assert.Contains("203.0.113.7/32", (await cluster.IpAsync(place, "address", "show", "front")).Output);
+    });
+
+    [Fact]
+    public Task AHostWithoutADaemonStopsTheUnits() => ServiceCluster.RunAsync(async cluster =>
+    {
+        (await CreateAsync(cluster, "--unit app")).Done();
+        await cluster.SettleAsync();
+        await cluster.Alpha.TerminateAsync();
+        _ = await cluster.RunningElsewhereAsync(cluster.Alpha);
+        await Wait.UntilAsync(
+            async () => !await cluster[cluster.Alpha].IsActiveAsync("qublk-service@web.target"),
+            () => "alpha goes on");
+        Assert.False(await cluster[cluster.Alpha].IsActiveAsync("app"));
+    });
+
+    [Fact]
+    public Task AStartAndAStopEndAtTheirLimits() => ServiceCluster.RunAsync(async cluster =>
+    {
+        (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
+        await cluster[alpha].ChangeUnitAsync("ExecStop=sleep 1d\nTimeoutStopSec=infinity");
+        (await CreateAsync(cluster, "--unit app")).Done();
+        await alpha.DoAsync(
+            "service", "set", "web", "--stop-timeout", "2s", "--start-timeout", "5s",
+            "--hosts", "alpha,beta");
+        _ = Assert.Single(cluster[alpha].Starts);
+        (await alpha.TypeAsync("service move web gamma")).Refused(6, "may run only on alpha or beta");
+
+        await cluster[beta].ChangeUnitAsync(
+            "ExecStartPre=sh -c 'trap \"\" TERM; sleep 1d'\nTimeoutSec=infinity");
+        (await alpha.TypeAsync("service move web beta --no-wait")).Done();
+        await alpha.UntilPrintedAsync("events", "so app.service was killed");
+        Assert.Equal(alpha.Name, await cluster.RunningElsewhereAsync(beta));
+        await beta.UntilPrintedAsync("events", "it has not started within 5 s");
+        Assert.Equal("failed", (await cluster[beta].AskAsync("is-active", "app")).Output.Trim());
+    });
+
+    [Fact]
+    [Trait("Kind", "Long")]
+    public Task ACheckThatHangsIsEnded() => ServiceCluster.RunAsync(async cluster =>
+    {
+        TestSystemd systemd = cluster[cluster.Alpha];
+        string once = $"{cluster.Alpha.Log}.once";
+        await systemd.AddUnitAsync(
+            "probe.service", $"[Service]\nType=oneshot\nExecStart=sh -c '! mkdir {once} || sleep 1d'\n");
+        Assert.Contains(
+            "runs on node alpha", (await CreateAsync(cluster, "--unit app --check unit:probe")).Text);
     });
 
     private static Task<Outcome> CreateAsync(ServiceCluster cluster, string options) =>

@@ -1,3 +1,4 @@
+using Ublk.Node.Services;
 using Ublk.Node.Services.Host;
 
 namespace Ublk.ControlSim;
@@ -9,8 +10,12 @@ internal sealed class ModelServices(Host host) : IServiceManager
 
     // The kernel removes an expired address up to a second late.
     private const int LateMs = 1000;
+    private const int GuardMs = 2000;
 
     private readonly HashSet<string> _installed = new(StringComparer.Ordinal);
+
+    // Until when the daemon has let the units of each service run.
+    private readonly Dictionary<string, long> _unitsEndMs = new(StringComparer.Ordinal);
 
     public Dictionary<string, ModelStart> Starts { get; } = new(StringComparer.Ordinal);
 
@@ -23,6 +28,9 @@ internal sealed class ModelServices(Host host) : IServiceManager
 
     /// <summary>Whether the stop of a running unit waits, as for a database's last checkpoint.</summary>
     public bool HasSlowStop { get; set; }
+
+    /// <summary>Whether a unit that starts now hangs until it is killed.</summary>
+    public bool HasHungStart { get; set; }
 
     public bool IsShuttingDown { get; set; }
 
@@ -85,29 +93,55 @@ internal sealed class ModelServices(Host host) : IServiceManager
         return Task.FromResult<string?>(null);
     }
 
-    public async Task<string?> StartAsync(ServiceRecord service, bool restarts, CancellationToken over)
+    public async Task<string?> StartAsync(ServiceRecord service, CancellationToken over)
     {
         World.Check<ServiceCheck>().OnStarting(host, service);
         _ = _installed.Add(service.Name);
-        _ = Starts.TryAdd(service.Name, new(service));
+        if (Starts.TryAdd(service.Name, new(service)))
+        {
+            Guard(Starts[service.Name]);
+        }
+
+        // Like the holder's unit, it waits for the address.
         ModelStart start = Starts[service.Name];
-        await WorkAsync(over);
-        start.IsRunning = !HasBrokenUnit && !LacksUnit;
+        start.HoldsAddress = true;
+
+        // The usual limit of a start is longer than a history.
+        start.Hangs |= HasHungStart && !start.IsRunning && service.Definition.StartSeconds is not null;
+        do
+        {
+            await WorkAsync(over);
+        }
+        while (!start.IsRunning && (start.Hangs || start.AddressEndsMs <= World.NowMs));
+
+        start.IsRunning = !HasBrokenUnit && !LacksUnit && !start.HasDeadFilesystem;
         return start.IsRunning ? null : "its unit has failed";
     }
 
-    public async Task<string?> StopAsync(string service, CancellationToken over)
+    public async Task<string?> StopUnitsAsync(string service, CancellationToken over)
     {
-        ModelStart start = Starts[service];
-        start.Hangs |= start is { IsRunning: true, HasVolumes: false } && World.Random.OneIn(2);
+        if (Starts.GetValueOrDefault(service) is not { } start)
+        {
+            return null;
+        }
+
+        start.Hangs |= start.IsRunning && World.Random.OneIn(start.HasVolumes ? 20 : 2);
+        start.StopBeganMs = World.NowMs;
         do
         {
             await WorkAsync(over);
         }
         while (start.Hangs || (HasSlowStop && start.IsRunning));
 
-        (start.IsRunning, start.AddressEndsMs) = (false, 0);
-        if (HasBusyMount && start.HasVolumes)
+        (start.IsRunning, start.HoldsAddress) = (false, false);
+        start.AddressEndsMs = Math.Min(start.AddressEndsMs, World.NowMs);
+        return null;
+    }
+
+    public async Task<string?> StopAsync(string service, CancellationToken over)
+    {
+        _ = await StopUnitsAsync(service, over);
+        if (HasBusyMount && Starts.GetValueOrDefault(service) is { HasVolumes: true })
         {
             return "a shell uses its mount";
         }
@@ -116,27 +150,59 @@ internal sealed class ModelServices(Host host) : IServiceManager
         return null;
     }
 
-    public Task KillAsync(string service)
+    public Task<string?> KillAsync(string service)
     {
-        ModelStart start = Starts[service];
+        if (Starts.GetValueOrDefault(service) is not (({ IsRunning: true } or { Hangs: true }) and var start))
+        {
+            return Task.FromResult<string?>(null);
+        }
+
         World.Check<ServiceCheck>().OnKilling(host, start);
         (start.IsRunning, start.Hangs) = (false, false);
-        return Task.CompletedTask;
+        return Task.FromResult<string?>("its unit");
     }
 
     public Task<ServiceTrouble?> CheckAsync(ServiceRecord service, CancellationToken over) => Task.FromResult(
-        Starts.GetValueOrDefault(service.Name) is { IsRunning: true } && !HasBrokenUnit ? null
-            : new ServiceTrouble("its unit has failed", TimeSpan.FromSeconds(1)));
+        Starts.GetValueOrDefault(service.Name) switch
+        {
+            { HasDeadFilesystem: true } => new(TroubleKind.DeadFilesystem, "its filesystem has shut down"),
+            { IsRunning: true } when !HasBrokenUnit => null,
+            _ => new ServiceTrouble(TroubleKind.Down, "its unit has failed"),
+        });
 
-    public void LeaseAddress(string service, TimeSpan time)
+    public void Renew(string service, TimeSpan? units, TimeSpan? address)
     {
-        if (Starts.GetValueOrDefault(service) is { IsRunning: true } start &&
+        if (units is { } lease)
+        {
+            _unitsEndMs[service] = World.NowMs + (long)lease.TotalMilliseconds;
+        }
+
+        if (address is { } time && Starts.GetValueOrDefault(service) is { HoldsAddress: true } start &&
             World.Check<ServiceCheck>().MayTakeAddress(host, service))
         {
             start.AddressEndsMs = World.NowMs + (long)time.TotalMilliseconds + LateMs;
             start.IsRestarting = time > AddressLease.Wait;
         }
     }
+
+    // Like the guard's unit, it outlasts the daemon.
+    private void Guard(ModelStart start) => World.Time.After(GuardMs, () =>
+    {
+        string service = start.Service.Name;
+        if (Starts.GetValueOrDefault(service) != start)
+        {
+            return;
+        }
+
+        if (start.IsRunning && _unitsEndMs.GetValueOrDefault(service) + GuardMs < World.NowMs)
+        {
+            _ = World.Reached.Add(ServiceCheck.Guarded);
+            (start.IsRunning, start.Hangs, start.HoldsAddress) = (false, false, false);
+            start.AddressEndsMs = Math.Min(start.AddressEndsMs, World.NowMs);
+        }
+
+        Guard(start);
+    });
 
     private Task WorkAsync(CancellationToken over) => Task.Delay(
         TimeSpan.FromMilliseconds(World.Random.Next(1, World.Random.Pick([50, 500, 4000]))), Daemon.Time,
@@ -151,8 +217,16 @@ internal sealed class ModelStart(ServiceRecord service)
 
     public bool IsRunning { get; set; }
 
-    /// <summary>Whether its stop ends only with a kill, because it has lost a volume.</summary>
+    /// <summary>Whether its start or its stop ends only with a kill.</summary>
     public bool Hangs { get; set; }
+
+    public long StopBeganMs { get; set; }
+
+    /// <summary>Only an unmount ends that.</summary>
+    public bool HasDeadFilesystem { get; set; }
+
+    /// <summary>Whether the unit of its address runs.</summary>
+    public bool HoldsAddress { get; set; }
 
     /// <summary>0 if it has not had the address.</summary>
     public long AddressEndsMs { get; set; }

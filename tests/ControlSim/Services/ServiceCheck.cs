@@ -6,11 +6,13 @@ namespace Ublk.ControlSim;
 /// </summary>
 internal sealed class ServiceCheck(World world) : Check
 {
+    public const string Guarded = "service stopped by its guard";
+
     private const string Evicted = "service moved after a failure", Refused = "departure called off";
     private const string Killed = "hung unit killed";
 
     /// <summary>What some histories must reach.</summary>
-    public static string[] Paths { get; } = [Evicted, Refused, Killed];
+    public static string[] Paths { get; } = [Evicted, Refused, Killed, Guarded];
 
     /// <summary>The names of volumes that lack a filesystem. All others count as having one.</summary>
     public HashSet<string> Unformatted { get; } = new(StringComparer.Ordinal);
@@ -37,9 +39,10 @@ internal sealed class ServiceCheck(World world) : Check
 
     public void OnKilling(Host host, ModelStart start)
     {
-        if (start.HasVolumes)
+        long limitMs = 1000 * (start.Service.Definition.StopSeconds ?? ServiceDefinition.UsualStopSeconds);
+        if (start.HasVolumes && world.NowMs - start.StopBeganMs < limitMs)
         {
-            world.Fail("kills a unit that has its volumes", $"service {start.Service.Name} on {host.Name}");
+            world.Fail("kills a unit that has time to stop", $"service {start.Service.Name} on {host.Name}");
         }
 
         if (start.Hangs)
@@ -72,6 +75,12 @@ internal sealed class ServiceCheck(World world) : Check
             {
                 world.Fail("service is split", $"the volumes of {service.Name} part after {command}");
             }
+        }
+
+        if (cluster.State.Services.FirstOrDefault(one => one.HostIn(cluster.State) is { } node &&
+            !one.Definition.Allows(cluster.State.Node(node)!)) is { } stray)
+        {
+            world.Fail("service on a forbidden host", $"{stray.Name} after {command}");
         }
 
         if (command is ChangeService { Refusal: not null })
@@ -114,8 +123,8 @@ internal sealed class ServiceCheck(World world) : Check
             {
                 yield return new("departure never ends", $"service {service.Name}");
             }
-            else if (isServed &&
-                !(host!.Services.Starts.GetValueOrDefault(service.Name)?.AddressEndsMs > world.NowMs))
+            else if (isServed && !(host!.Services.Starts.GetValueOrDefault(service.Name) is
+                { IsRunning: true, HasDeadFilesystem: false } start && start.AddressEndsMs > world.NowMs))
             {
                 yield return new("service never runs", $"{service.Name} on {host.Name}");
             }

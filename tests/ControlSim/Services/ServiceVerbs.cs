@@ -26,6 +26,9 @@ internal static class ServiceVerbs
     private static readonly Fault s_slowStop =
         Fault.Switch("slow a stop", (disk, isOn) => disk.Host.Services.HasSlowStop = isOn);
 
+    private static readonly Fault s_hungStart =
+        Fault.Switch("hang a start", (disk, isOn) => disk.Host.Services.HasHungStart = isOn);
+
     public static Verb[] All { get; } =
     [
         new("service create", 1, CreateAsync),
@@ -46,6 +49,9 @@ internal static class ServiceVerbs
         new("a service's daemon restarts", 2, step => StrikeHostAsync(step, Fault.Stop)),
         new("a service's host shuts down", 2, step => StrikeHostAsync(step, s_shutdown)),
         new("a service's unit breaks", 2, step => StrikeHostAsync(step, s_brokenUnit)),
+        new("a service's filesystem dies", 1, KillFilesystemAsync),
+        new("a service's start hangs", 1,
+            step => Task.WhenAll(StrikeHostAsync(step, s_hungStart), SetAsync(step))),
         new("a shell stays in the mount", 2,
             step => Task.WhenAll(
                 StrikeHostAsync(step, s_busyMount), step.Random.OneIn(3) ? SetAsync(step) : MoveAsync(step))),
@@ -70,7 +76,7 @@ internal static class ServiceVerbs
         VolumeRecord[] free = [.. step.State.Volumes.Where(one => step.State.ServiceOf(one.Name) is null)];
         uint? host = step.Random.Pick(free).Attachment?.Node;
         VolumeRecord[] volumes = [.. free.Where(one => (one.Attachment?.Node ?? host) == host).TakeLast(2)];
-        _ = await step.CallAsync(ServiceApi.CreateService, RequestFor(volumes));
+        _ = await step.CallAsync(ServiceApi.CreateService, RequestFor(volumes, step.Random.OneIn(2)));
         await step.World.Time.DelayAsync(step.Random.Next(4000));
     }
 
@@ -82,10 +88,9 @@ internal static class ServiceVerbs
         ServiceRequest request = RequestFor([step.Volume]);
         Task first = step.CallAsync(ServiceApi.CreateService, request);
         await AwaitAttachmentAsync(step, first);
-        long beganMs = step.World.NowMs;
         string? problem = await ExitCodes.ProblemOfAsync(step.CallAsync(ServiceApi.CreateService, request));
         await first;
-        if (problem?.Contains(ModelServices.NoFilesystem) == true && step.World.NowMs - beganMs < 2000)
+        if (problem?.Contains(ModelServices.NoFilesystem) == true && step.State.Level >= ClusterRules.Level)
         {
             step.World.Fail("asks for a filesystem that another command makes", request.Name);
         }
@@ -113,11 +118,12 @@ internal static class ServiceVerbs
         }
     }
 
-    private static ServiceRequest RequestFor(VolumeRecord[] volumes) => new()
+    private static ServiceRequest RequestFor(VolumeRecord[] volumes, bool hasLimits = false) => new()
     {
         Name = $"s-{volumes[0].Name}",
         Volumes = [.. volumes.Select(one => new ServiceVolume(one.Name, $"/srv/{one.Name}"))],
         Units = [$"s-{volumes[0].Name}"], Address = $"192.0.2.{volumes[0].Name[1..]}/24",
+        StartSeconds = hasLimits ? 30 : null, StopSeconds = hasLimits ? 50 : null,
     };
 
     private static ServiceRecord Any(Step step) => step.Random.Pick(step.State.Services);
@@ -137,9 +143,23 @@ internal static class ServiceVerbs
     private static async Task SetAsync(Step step)
     {
         ServiceRecord service = Any(step);
+        string[] hosts = [.. step.State.Nodes.Where(_ => !step.Random.OneIn(4)).Select(node => node.Name)];
         _ = await step.CallAsync(
             ServiceApi.SetService.For(service.Name),
-            service.Definition with { Check = $"tcp:{step.Random.Next(1, 99)}" });
+            step.Random.OneIn(4) ? service.Definition with { Hosts = hosts }
+                : service.Definition with { Check = $"tcp:{step.Random.Next(1, 99)}" });
+    }
+
+    private static Task KillFilesystemAsync(Step step)
+    {
+        string name = Any(step).Name;
+        foreach (ModelStart start in step.Cluster.Hosts
+            .Select(host => host.Services.Starts.GetValueOrDefault(name)).OfType<ModelStart>())
+        {
+            start.HasDeadFilesystem = true;
+        }
+
+        return step.World.Time.DelayAsync(step.Random.Next(15_000));
     }
 
     private static Task StrikeHostAsync(Step step, Fault fault, int mostMs = 15_000) => fault.RunCountedAsync(

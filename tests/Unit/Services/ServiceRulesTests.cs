@@ -10,7 +10,7 @@ public sealed class ServiceRulesTests
     private static readonly ServiceDefinition s_valid = new()
     {
         Volumes = [new("db", "/srv/pg")], Units = ["postgresql@17-main.service"], Address = "192.0.2.50/24",
-        Check = "unit:check.service",
+        Check = "unit:check.service", MountOptions = "commit=1", OtherAddresses = ["192.0.2.51"],
     };
 
     [Fact]
@@ -27,6 +27,8 @@ public sealed class ServiceRulesTests
                 s_valid with { Units = [$"a{letter}b.service"] },
                 s_valid with { Address = $"192.0.2.50{letter}/24" },
                 s_valid with { Address = $"fd00::1/64{letter}" },
+                s_valid with { OtherAddresses = [$"192.0.2.51@eth{letter}"] },
+                s_valid with { MountOptions = $"commit=1{letter}" },
             ];
             Assert.All(
                 variants.Where(one => ServiceRules.ProblemOf(one) is null),

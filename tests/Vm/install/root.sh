@@ -61,5 +61,5 @@ root_arrange() {
         chroot "$root" systemctl mask getty.target timers.target &&
         # Each new boot would rebuild these, which takes long in an emulator.
         chroot "$root" /usr/lib/systemd/systemd-update-done &&
-        rm -f "$root"/etc/systemd/system/multi-user.target.wants/{docker,containerd}.service
+        rm -f "$root"/etc/systemd/system/multi-user.target.wants/{docker,containerd,NetworkManager}.service
 }

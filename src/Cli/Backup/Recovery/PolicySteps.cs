@@ -45,7 +45,10 @@ internal sealed class PolicySteps(
     private RecoveryStep StepOf(ServiceRequest service, IReadOnlyList<Manifest> backups)
     {
         string?[] parts =
-            [.. service.Volumes.Select(one => $"{one}"), .. service.Units, service.Address, service.Check];
+        [
+            .. service.Volumes.Select(one => $"{one}"), .. service.Units, .. service.Addresses(),
+            service.Check,
+        ];
         RecoveryStep step = Step(
             "service", service.Name, string.Join(", ", parts.OfType<string>()),
             isDone: volumes.Any(one => one.Service == service.Name),

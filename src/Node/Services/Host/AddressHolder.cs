@@ -11,7 +11,7 @@ namespace Ublk.Node.Services.Host;
 /// </summary>
 internal static class AddressHolder
 {
-    /// <summary>The program's first argument. The address and the file of its lease follow.</summary>
+    /// <summary>The program's first argument. A list of addresses and their lease's file follow.</summary>
     public const string Verb = "hold-address";
 
     // A neighbour may miss one.
@@ -20,25 +20,40 @@ internal static class AddressHolder
     private static readonly TimeSpan s_renewPause = TimeSpan.FromMilliseconds(400);
     private static readonly TimeSpan s_waitPause = TimeSpan.FromMilliseconds(50);
 
-    public static async Task<int> RunAsync(string text, string leaseFile)
+    public static async Task<int> RunAsync(string list, string leaseFile)
     {
         using var signals = new SignalInbox(PosixSignal.SIGINT, PosixSignal.SIGTERM);
-        try
+        var failed = new TaskCompletionSource();
+        Task stop = Task.WhenAny(signals.NextAsync(), failed.Task);
+        string[] texts = list.Split(',');
+        int missing = texts.Length;
+        await Task.WhenAll(texts.Select(async text =>
         {
-            await HoldAsync(FloatingAddress.Find(text), leaseFile, signals.NextAsync(), TimeProvider.System);
-            return (int)ExitCode.Success;
-        }
-        catch (Exception failure) when (failure is SocketException || ExitCodes.Of(failure) is not null)
+            try
+            {
+                await HoldAsync(text, leaseFile, OnFirstHeld, stop, TimeProvider.System);
+            }
+            catch (Exception failure) when (failure is SocketException || ExitCodes.Of(failure) is not null)
+            {
+                Output.Note($"qublk: this host cannot hold the address {text}: {failure.Message}");
+                _ = failed.TrySetResult();
+            }
+        }));
+        return (int)(failed.Task.IsCompleted ? ExitCode.Failure : ExitCode.Success);
+
+        void OnFirstHeld()
         {
-            Output.Note($"qublk: this host cannot hold the address {text}: {failure.Message}");
-            return (int)ExitCode.Failure;
+            if (Interlocked.Decrement(ref missing) == 0)
+            {
+                new ServiceNotifier().Ready();
+            }
         }
     }
 
     private static async Task HoldAsync(
-        FloatingAddress address, string leaseFile, Task stop, TimeProvider time)
+        string text, string leaseFile, Action? onFirstHeld, Task stop, TimeProvider time)
     {
-        var manager = new ServiceNotifier();
+        FloatingAddress address = FloatingAddress.Find(text);
         (int renewals, bool wasTaken) = (0, false);
         try
         {
@@ -57,7 +72,17 @@ internal static class AddressHolder
                 TimeSpan lease = isLeased && !isTaken ? ServiceFiles.LeaseIn(leaseFile) : TimeSpan.Zero;
                 if (lease.TotalSeconds >= 1)
                 {
-                    Renew(address, (uint)lease.TotalSeconds, ++renewals, manager);
+                    try
+                    {
+                        Renew(address, (uint)lease.TotalSeconds, ++renewals);
+                        onFirstHeld?.Invoke();
+                        onFirstHeld = null;
+                    }
+                    catch (IOException) when (onFirstHeld is null)
+                    {
+                        // A network manager sets the interface up anew. The daemon's check limits the wait.
+                        (address, renewals) = (FloatingAddress.TryFind(text, out _) ?? address, 0);
+                    }
                 }
                 else if (lease <= TimeSpan.Zero && renewals > 0)
                 {
@@ -84,18 +109,13 @@ internal static class AddressHolder
         return await neighbours.IsTakenAsync(time);
     }
 
-    private static void Renew(FloatingAddress address, uint seconds, int renewals, ServiceNotifier manager)
+    private static void Renew(FloatingAddress address, uint seconds, int renewals)
     {
         address.Keep(seconds);
         if (renewals <= Announcements)
         {
             using var neighbours = new Neighbours(address);
             neighbours.Announce();
-        }
-
-        if (renewals == 1)
-        {
-            manager.Ready();
         }
     }
 }

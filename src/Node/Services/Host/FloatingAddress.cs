@@ -10,8 +10,8 @@ using Ublk.Uring.Native;
 namespace Ublk.Node.Services.Host;
 
 /// <summary>
-/// A service's address on the interface of this host that is in its subnet. It is renewed twice a second, so
-/// this speaks rtnetlink(7) instead of running ip(8).
+/// A service's address on an interface of this host. It is renewed twice a second, so this speaks
+/// rtnetlink(7) instead of running ip(8).
 /// </summary>
 /// <param name="Hardware">The interface's Ethernet address; of another length if it has none.</param>
 internal sealed record FloatingAddress(IPAddress Address, int Interface, byte[] Hardware)
@@ -31,6 +31,9 @@ internal sealed record FloatingAddress(IPAddress Address, int Interface, byte[] 
     /// <summary>Why no client can reach the interface, to follow the node's name; null if they can.</summary>
     public string? LinkProblem { get; private init; }
 
+    /// <summary>Whether any interface of this host had the address when it was looked for.</summary>
+    public bool WasHere { get; private init; }
+
     // With the subnet's prefix it could become the interface's primary address, and the kernel would remove
     // the host's own address with it.
     private byte PrefixBits => (byte)(IsV6 ? 128 : 32);
@@ -42,37 +45,49 @@ internal sealed record FloatingAddress(IPAddress Address, int Interface, byte[] 
     /// <exception cref="CommandException">
     /// This host cannot have it; the text follows the node's name.
     /// </exception>
-    public static FloatingAddress Find(string text)
+    public static FloatingAddress Find(string text) =>
+        TryFind(text, out string problem) ?? throw new CommandException(ExitCode.Usage, problem);
+
+    /// <summary>The same, but null for a problem.</summary>
+    public static FloatingAddress? TryFind(string text, out string problem)
     {
-        (IPAddress address, int? bits) = ServiceRules.ParseAddress(text)!.Value;
-        string problem = $"has no interface in the subnet of {text}";
-        foreach ((NetworkInterface wire, UnicastIPAddressInformation own) in OwnAddresses()
-            .Where(one => !IsFloating(one.Own)).OrderByDescending(one => one.Own.PrefixLength))
+        (IPAddress address, int? bits, string? chosen) = ServiceAddress.Parse(text)!;
+        NetworkInterface[] wires = NetworkInterface.GetAllNetworkInterfaces();
+        (NetworkInterface Wire, UnicastIPAddressInformation Own)[] all = [.. AddressesOf(wires)];
+        (NetworkInterface Wire, IPNetwork Subnet)[] near =
+        [
+            .. from one in all
+               let subnet = new IPNetwork(one.Own.Address, one.Own.PrefixLength)
+               where subnet.Contains(address) && !IsFloating(one.Own)
+               where chosen is null || one.Wire.Name == chosen
+               orderby subnet.PrefixLength descending
+               select (one.Wire, subnet),
+        ];
+
+        // A shorter prefix says that the operator has a larger subnet in mind.
+        bool Fits(IPNetwork subnet) => !(bits < subnet.PrefixLength) && !IsReserved(address, subnet);
+        NetworkInterface? wire = near is [] ? Array.Find(wires, one => one.Name == chosen)
+            : Array.Find(near, one => Fits(one.Subnet)).Wire;
+        problem = (near, chosen) switch
         {
-            var subnet = new IPNetwork(own.Address, own.PrefixLength);
-            if (!subnet.Contains(address))
-            {
-                continue;
-            }
-
-            // A shorter prefix says that the operator has a larger subnet in mind.
-            if (bits < subnet.PrefixLength || IsReserved(address, subnet))
-            {
-                problem = $"cannot have {text} in its subnet {subnet}";
-                continue;
-            }
-
-            IPInterfaceProperties properties = wire.GetIPProperties();
-            int index = address.AddressFamily == AddressFamily.InterNetwork
-                ? properties.GetIPv4Properties().Index : properties.GetIPv6Properties().Index;
-            return new(address, index, wire.GetPhysicalAddress().GetAddressBytes())
-            {
-                LinkProblem = wire.OperationalStatus == OperationalStatus.Down
-                    ? $"has no carrier on {wire.Name}, the interface for {address}" : null,
-            };
+            ([.., var last], _) => $"cannot have {text} in its subnet {last.Subnet}",
+            (_, null) => $"has no interface in the subnet of {text}",
+            _ => $"has no interface {chosen}",
+        };
+        if (wire is null)
+        {
+            return null;
         }
 
-        throw new CommandException(ExitCode.Usage, problem);
+        IPInterfaceProperties properties = wire.GetIPProperties();
+        int index = address.AddressFamily == AddressFamily.InterNetwork
+            ? properties.GetIPv4Properties().Index : properties.GetIPv6Properties().Index;
+        return new(address, index, wire.GetPhysicalAddress().GetAddressBytes())
+        {
+            LinkProblem = wire.OperationalStatus == OperationalStatus.Down
+                ? $"has no carrier on {wire.Name}, the interface for {address}" : null,
+            WasHere = Array.Exists(all, one => one.Own.Address.Equals(address)),
+        };
 
         bool IsFloating(UnicastIPAddressInformation own) =>
             own.Address.Equals(address) && own.PrefixLength == 8 * address.GetAddressBytes().Length;
@@ -80,7 +95,7 @@ internal sealed record FloatingAddress(IPAddress Address, int Interface, byte[] 
 
     /// <summary>Whether any interface of this host has an address now.</summary>
     public static bool IsHere(IPAddress address) =>
-        OwnAddresses().Any(one => one.Own.Address.Equals(address));
+        AddressesOf(NetworkInterface.GetAllNetworkInterfaces()).Any(one => one.Own.Address.Equals(address));
 
     /// <summary>Adds or renews it. The kernel removes it when its lifetime is over.</summary>
     /// <exception cref="IOException">The kernel refuses.</exception>
@@ -125,9 +140,9 @@ internal sealed record FloatingAddress(IPAddress Address, int Interface, byte[] 
         return false;
     }
 
-    private static IEnumerable<(NetworkInterface Wire, UnicastIPAddressInformation Own)> OwnAddresses() =>
-        NetworkInterface.GetAllNetworkInterfaces()
-            .SelectMany(wire => wire.GetIPProperties().UnicastAddresses, (wire, own) => (wire, own));
+    private static IEnumerable<(NetworkInterface Wire, UnicastIPAddressInformation Own)> AddressesOf(
+        NetworkInterface[] wires) =>
+        wires.SelectMany(wire => wire.GetIPProperties().UnicastAddresses, (wire, own) => (wire, own));
 
     // The first and the last address of an IPv4 subnet.
     private static bool IsReserved(IPAddress address, IPNetwork subnet)

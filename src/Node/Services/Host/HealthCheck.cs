@@ -7,90 +7,82 @@ namespace Ublk.Node.Services.Host;
 /// <summary>Finds out whether clients can use one started service. One call at a time.</summary>
 internal sealed class HealthCheck(Systemctl systemd, ServiceMounts mounts, TimeProvider time)
 {
-    /// <summary>Two checks in a row, so that a stop and a start by hand are no failure.</summary>
-    public static readonly TimeSpan DownPatience = TimeSpan.FromSeconds(1);
-
-    private const int MostRestarts = 2;
-
     private static readonly TimeSpan s_restartWindow = TimeSpan.FromMinutes(5);
-
-    // systemd restarts a unit on its host first, if the unit asks for that.
-    private static readonly TimeSpan s_checkPatience = TimeSpan.FromSeconds(30);
-
-    // A link that is set up anew has no carrier for a few seconds.
-    private static readonly TimeSpan s_linkPatience = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan s_connectLimit = TimeSpan.FromSeconds(3);
+
+    // A slow filesystem is not dead. A later check takes its answer.
+    private static readonly TimeSpan s_probeLimit = TimeSpan.FromSeconds(3);
 
     // The counts of systemd that each unit has had within the window, oldest first.
     private readonly List<(string Unit, int Restarts, long At)> _seen = [];
+    private Task<string?>? _probe;
 
     /// <param name="running">The units that must be active.</param>
     public async Task<ServiceTrouble?> RunAsync(
         ServiceDefinition service, string[] running, CancellationToken over)
     {
-        Task<UnitFacts[]> shown = systemd.ShowAsync(running, over);
+        // This comes first, because the units fail with their filesystem, and their restart does not mend it.
+        _probe ??= mounts.FindDeadAsync(service);
+        await AwaitProbeAsync(over);
+        if (_probe is { IsCompleted: true } probed)
+        {
+            _probe = null;
+            if (await probed is { } dead)
+            {
+                return new(TroubleKind.DeadFilesystem, dead);
+            }
+        }
+
+        Task<UnitFacts[]> shown = systemd.ShowWithPartsAsync(running, over, unit => unit.IsTarget);
         if (await ExitCodes.ProblemOfAsync(shown) is { } unanswered)
         {
-            return new($"this node {unanswered}", s_checkPatience);
+            return new(TroubleKind.NotServing, $"this node {unanswered}");
         }
 
         // A target stays active whatever becomes of its parts. Those may end, and a job among them may fail.
-        UnitFacts[] units = await shown;
-        string[] targets = [.. units.Where(unit => unit.IsTarget).Select(unit => unit.Name)];
-        UnitFacts[] parts = Array.FindAll(
-            await systemd.PartsOfAsync(targets, over, unit => unit.IsTarget), part => !part.EndsAtOnce);
+        UnitFacts[] units = (await shown)[..running.Length];
+        UnitFacts[] parts = [.. (await shown).Skip(running.Length).Where(part => !part.EndsAtOnce)];
         if ((Array.Find(units, unit => unit.IsDown) ?? Array.Find(parts, unit => unit.HasFailed)) is { } down)
         {
-            return new($"{down.Name} is {down.ActiveState}", DownPatience);
+            return new(TroubleKind.Down, $"{down.Name} is {down.ActiveState}");
         }
 
-        // No other node has what the units have written there, so the service must not move by itself.
         if (mounts.StrangerIn(service) is { } stranger)
         {
-            return new($"this node {stranger}", Patience: null);
+            return new(TroubleKind.OtherDisk, $"this node {stranger}");
         }
 
-        return TroubleOfRestarts([.. units, .. parts]) ?? TroubleOfAddress(service.Address) ??
+        return TroubleOfRestarts([.. units, .. parts], service) ??
+            service.Addresses().Select(TroubleOfAddress).FirstOrDefault(trouble => trouble is not null) ??
             await TroubleOfCheckAsync(service, over) ?? TroubleOfChanges([.. units, .. parts]);
     }
 
-    // A unit's own limit ends its start or its stop.
+    /// <summary>Waits a little for the child that looks at the mounts, and so keeps them busy.</summary>
+    public async Task AwaitProbeAsync(CancellationToken over) =>
+        await (_probe ?? Task.CompletedTask).WaitAtMostAsync(s_probeLimit, time, over);
+
     private static ServiceTrouble? TroubleOfChanges(UnitFacts[] units)
     {
         if (Array.Find(units, unit => unit.AwaitsRestart) is { } ended)
         {
-            return new($"{ended.Name} has ended, and systemd restarts it", s_checkPatience);
+            return new(TroubleKind.NotServing, $"{ended.Name} has ended, and systemd restarts it");
         }
 
         return Array.Find(units, unit => unit.ActiveState is "activating" or "deactivating") is { } busy
-            ? new($"{busy.Name} is {busy.ActiveState}", Patience: null) : null;
+            ? new(TroubleKind.Changing, $"{busy.Name} is {busy.ActiveState}") : null;
     }
 
-    private static ServiceTrouble? TroubleOfAddress(string? text)
-    {
-        if (text is null)
+    private static ServiceTrouble? TroubleOfAddress(string text) =>
+        FloatingAddress.TryFind(text, out string noSubnet) switch
         {
-            return null;
-        }
+            null => new(TroubleKind.NoLink, $"this node {noSubnet}"),
+            { LinkProblem: { } noLink } => new(TroubleKind.NoLink, $"this node {noLink}"),
+            { WasHere: false, Address: var address } =>
+                new(TroubleKind.NoAddress, $"this node lacks the address {address}"),
+            _ => null,
+        };
 
-        try
-        {
-            FloatingAddress address = FloatingAddress.Find(text);
-            if (address.LinkProblem is { } noLink)
-            {
-                return new($"this node {noLink}", s_linkPatience) { IsOfNetwork = true };
-            }
-
-            return FloatingAddress.IsHere(address.Address) ? null
-                : new($"this node lacks the address {address.Address}", s_linkPatience);
-        }
-        catch (CommandException noSubnet)
-        {
-            return new($"this node {noSubnet.Message}", s_linkPatience) { IsOfNetwork = true };
-        }
-    }
-
-    private ServiceTrouble? TroubleOfRestarts(UnitFacts[] units)
+    private ServiceTrouble? TroubleOfRestarts(UnitFacts[] units, ServiceDefinition service)
     {
         _ = _seen.RemoveAll(one => time.GetElapsedTime(one.At) > s_restartWindow);
         foreach (UnitFacts unit in units)
@@ -99,12 +91,11 @@ internal sealed class HealthCheck(Systemctl systemd, ServiceMounts mounts, TimeP
             _ = _seen.RemoveAll(one => one.Unit == unit.Name && one.Restarts > unit.Restarts);
             _seen.Add((unit.Name, unit.Restarts, time.GetTimestamp()));
             int recent = unit.Restarts - _seen.Find(one => one.Unit == unit.Name).Restarts;
-            if (recent > MostRestarts)
+            if (recent > (service.MaxRestarts ?? ServiceDefinition.UsualMaxRestarts))
             {
-                return new(
-                    $"systemd has restarted {unit.Name} {recent} times within " +
-                    $"{s_restartWindow.TotalMinutes} minutes",
-                    TimeSpan.Zero);
+                return new(TroubleKind.TooManyRestarts,
+                    $"systemd has restarted {unit.Name} {Phrase.Count(recent, "time")} within " +
+                    $"{s_restartWindow.TotalMinutes} minutes");
             }
         }
 
@@ -116,18 +107,34 @@ internal sealed class HealthCheck(Systemctl systemd, ServiceMounts mounts, TimeP
         string? problem = null;
         if (service.CheckUnit() is { } unit)
         {
-            ChildResult result =
-                await systemd.RunAsync(["systemctl", "start", "--", unit], Systemctl.Limit, over);
-            problem = result.ExitCode == 0 ? null : Systemctl.ComplaintOf(result);
+            problem = await ProblemOfUnitAsync(unit, over);
         }
         else if (service.CheckPort() is { } port)
         {
-            IPAddress address = ServiceRules.ParseAddress(service.Address)?.Address ?? IPAddress.Loopback;
+            IPAddress address = ServiceAddress.Parse(service.Address)?.Address ?? IPAddress.Loopback;
             var place = new IPEndPoint(address, port);
             problem = await TcpProbe.RunAsync(place, s_connectLimit, time, over) == TcpAnswer.Accepted ? null
                 : $"nothing accepts a connection at {place}";
         }
 
-        return problem is null ? null : new($"its check fails: {problem}", s_checkPatience);
+        return problem is null ? null : new(TroubleKind.NotServing, $"its check fails: {problem}");
+    }
+
+    private async Task<string?> ProblemOfUnitAsync(string unit, CancellationToken over)
+    {
+        ChildResult? result = null;
+        try
+        {
+            result = await systemd.RunAsync(["systemctl", "start", "--", unit], Systemctl.Limit, over);
+            return result.ExitCode == 0 ? null : Systemctl.ComplaintOf(result);
+        }
+        finally
+        {
+            // The next check would join one that hangs, and an unmount would find its files open.
+            if (result?.ExitCode is null)
+            {
+                _ = await ExitCodes.ProblemOfAsync(systemd.KillAsync([unit]));
+            }
+        }
     }
 }

@@ -9,14 +9,6 @@ namespace Ublk.Node.Services.Host;
 /// <param name="HasAddress">Whether its address has been leased since.</param>
 internal sealed record LocalStart(ulong PlacedAt, bool HasVolumes, bool HasAddress);
 
-/// <summary>Something that is wrong with a started service.</summary>
-/// <param name="Patience">For how long it may last before the service has failed; null for ever.</param>
-internal sealed record ServiceTrouble(string Text, TimeSpan? Patience)
-{
-    /// <summary>Whether it lies in the host's network, so that no restart of the units mends it.</summary>
-    public bool IsOfNetwork { get; init; }
-}
-
 /// <summary>
 /// What services need of their host: systemd, mounts and addresses. It decides nothing. A method that
 /// returns a nullable text says what went wrong, or returns null.
@@ -42,17 +34,22 @@ internal interface IServiceManager
 
     /// <summary>Starts what does not run yet, in order.</summary>
     /// <param name="over">Ends the wait, but not what systemd has begun.</param>
-    /// <param name="restarts">Whether the operator's units are stopped first.</param>
-    Task<string?> StartAsync(ServiceRecord service, bool restarts, CancellationToken over);
+    Task<string?> StartAsync(ServiceRecord service, CancellationToken over);
+
+    /// <summary>Stops the operator's units and the address in order, and leaves the mounts.</summary>
+    Task<string?> StopUnitsAsync(string service, CancellationToken over);
 
     /// <summary>Stops it in order. It counts as started until that has succeeded.</summary>
     Task<string?> StopAsync(string service, CancellationToken over);
 
     /// <summary>Kills the processes of the operator's units and of their parts, during a stop.</summary>
-    Task KillAsync(string service);
+    /// <returns>Names those that had not stopped; null for none.</returns>
+    Task<string?> KillAsync(string service);
 
     Task<ServiceTrouble?> CheckAsync(ServiceRecord service, CancellationToken over);
 
-    /// <summary>Lets a started service have its address from now on, for so long.</summary>
-    void LeaseAddress(string service, TimeSpan time);
+    /// <summary>Lets a service run its units and have its address from now on, for so long.</summary>
+    /// <param name="units">Null leaves that lease as it is.</param>
+    /// <param name="address">The same.</param>
+    void Renew(string service, TimeSpan? units, TimeSpan? address);
 }

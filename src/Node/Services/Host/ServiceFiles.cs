@@ -23,6 +23,9 @@ internal sealed class ServiceFiles(string runDirectory, string name)
     /// </summary>
     public string Lease => PathOf("lease");
 
+    /// <summary>The same for the lease of the units.</summary>
+    public string UnitLease => PathOf("alive");
+
     /// <summary>The definition from which the present units were written, if there are any.</summary>
     public KeptValue<ServiceDefinition> Installed => new(PathOf("json"), AdminJson.Line.ServiceDefinition);
 
@@ -47,7 +50,23 @@ internal sealed class ServiceFiles(string runDirectory, string name)
         service.Definition.Volumes.Select(one => TagOf(one.Volume) ?? $"{one.Volume}:gone")
             .Prepend($"{service.PlacedAt}")));
 
-    public void KeepLease(TimeSpan time) => Write(Lease, $"{BootClock.NowNs + (long)time.TotalNanoseconds}");
+    public void Renew(TimeSpan? units, TimeSpan? address)
+    {
+        void Keep(string path, TimeSpan? lease)
+        {
+            if (lease is { } time)
+            {
+                Write(path, $"{BootClock.NowNs + (long)time.TotalNanoseconds}");
+            }
+        }
+
+        // A stop may have ended since the caller has looked. The next start must not find an address.
+        lock (_lock)
+        {
+            Keep(Lease, _started is null ? null : address);
+            Keep(UnitLease, units);
+        }
+    }
 
     public void ForgetStart()
     {
@@ -55,6 +74,15 @@ internal sealed class ServiceFiles(string runDirectory, string name)
         {
             Array.ForEach(Array.FindAll([Lease, Started], File.Exists), File.Delete);
             _started = null;
+        }
+    }
+
+    public void Forget()
+    {
+        Installed.Forget();
+        if (File.Exists(UnitLease))
+        {
+            File.Delete(UnitLease);
         }
     }
 

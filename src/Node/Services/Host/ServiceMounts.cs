@@ -8,7 +8,7 @@ using Ublk.Uring;
 namespace Ublk.Node.Services.Host;
 
 /// <summary>
-/// The filesystems of services. Nothing here touches a mounted one, which would hang without a quorum. A
+/// The filesystems of services. Only a child touches a mounted one, because that hangs without a quorum. A
 /// nullable text says what is wrong.
 /// </summary>
 internal sealed class ServiceMounts(VolumeRunDirectory run, Systemctl programs, TimeProvider time)
@@ -27,6 +27,33 @@ internal sealed class ServiceMounts(VolumeRunDirectory run, Systemctl programs, 
         .Select(volume => $"has {MountAt(volume.Mount!)?.Source ?? "nothing"} mounted at {volume.Mount}, " +
             $"instead of volume {volume.Volume}")
         .FirstOrDefault();
+
+    /// <summary>Which filesystem of a service can write no more. It waits while a volume does.</summary>
+    public async Task<string?> FindDeadAsync(ServiceDefinition service)
+    {
+        foreach (string mount in service.Volumes.Where(IsInPlace).Select(one => one.Mount).OfType<string>())
+        {
+            if (MountAt(mount) is { Options: ["rw", ..], FilesystemOptions: ["ro", ..] })
+            {
+                return $"the filesystem at {mount} has become read-only";
+            }
+
+            // The table of mounts shows neither a shutdown of XFS nor, on most kernels, one of ext4. The sync
+            // of one directory fails then. Otherwise it costs at most the commit that was due anyway.
+            ChildResult synced = await programs.RunAsync(["sync", "--", mount], Timeout.InfiniteTimeSpan);
+            if (synced.Error.TrimEnd().Split(": ") is
+                [.., ("Input/output error" or "Read-only file system") and var error])
+            {
+                return $"the filesystem at {mount} has shut down ({error})";
+            }
+        }
+
+        return null;
+    }
+
+    public async Task<bool> HasXfsAsync(string volume, CancellationToken over) =>
+        run.LinkedDeviceOf(volume) is { } device &&
+        (await ProbeAsync(device, over)).Output.Split('\n').Contains("TYPE=xfs", StringComparer.Ordinal);
 
     /// <summary>Why a volume could not be mounted on this host, to follow the node's name.</summary>
     public string? UnfitnessOf(ServiceVolume volume)
@@ -71,8 +98,7 @@ internal sealed class ServiceMounts(VolumeRunDirectory run, Systemctl programs, 
         }
 
         const int NothingFound = 2;
-        ChildResult probe = await programs.RunAsync(
-            ["blkid", "--probe", "--output", "export", device], Systemctl.Limit);
+        ChildResult probe = await ProbeAsync(device, CancellationToken.None);
         string[] found = probe.Output.Split('\n');
         if (probe.ExitCode == NothingFound && probe.Error == "" && isBlank)
         {
@@ -83,9 +109,13 @@ internal sealed class ServiceMounts(VolumeRunDirectory run, Systemctl programs, 
         }
 
         IEnumerable<string> types = found.Where(line => line.Contains("TYPE=", StringComparison.Ordinal));
+        bool isFilesystem = found.Contains("USAGE=filesystem", StringComparer.Ordinal);
         return probe.ExitCode switch
         {
-            0 when found.Contains("USAGE=filesystem", StringComparer.Ordinal) => null,
+            0 when isFilesystem && found.Any(line => line.StartsWith("PTTYPE=", StringComparison.Ordinal)) =>
+                $"volume {volume} has the signatures of both a filesystem and a partition table, so one is " +
+                "stale; attach it, and list them with 'wipefs DEVICE'",
+            0 when isFilesystem => null,
             0 => $"volume {volume} holds other data than a filesystem " +
                 $"({string.Join(", ", types)}); " +
                 "name it without a mount point, and let a unit open it",
@@ -122,6 +152,9 @@ internal sealed class ServiceMounts(VolumeRunDirectory run, Systemctl programs, 
                 (DeviceOpeners.FindOther(device) ?? "another mount, or a device on top of it")
             : null;
     }
+
+    private Task<ChildResult> ProbeAsync(string device, CancellationToken over) =>
+        programs.RunAsync(["blkid", "--probe", "--output", "export", device], Systemctl.Limit, over);
 
     private static MountInfo? MountAt(string path) =>
         MountInfo.All().LastOrDefault(one => one.Target == path);

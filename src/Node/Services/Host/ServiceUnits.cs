@@ -21,8 +21,16 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
 
     public string[] Address => service.Address is null ? [] : [$"qublk-address@{name}.service"];
 
+    public string[] Guard => service.Units is [] ? [] : [$"qublk-guard@{name}.service"];
+
     /// <summary>The units that are active while the service runs.</summary>
-    public string[] Running => [.. Mounts, .. service.Units, .. Address];
+    public string[] Running => [.. Mounts, .. service.Units, .. Address, .. Guard];
+
+    /// <summary>The parts of the operator's units. They must stop before the mounts too.</summary>
+    public string[] Parts { get; init; } = [];
+
+    /// <summary>Whether a volume is known to have XFS.</summary>
+    public Func<string, bool> HasXfs { get; init; } = _ => false;
 
     private IEnumerable<ServiceVolume> Mounted => service.Volumes.Where(one => one.Mount is not null);
 
@@ -56,7 +64,10 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
                 """);
 
             // By default a mount comes before local-fs.target, and so before the daemon. Whoever can write to
-            // a volume must not become root through its files.
+            // a volume must not become root through its files. XFS would refuse a volume that a process still
+            // uses through a device that is gone.
+            string?[] options =
+                [service.MountOptions, HasXfs(volume.Volume) ? "nouuid" : null, "nosuid,nodev"];
             yield return (ServiceRules.MountUnitOf(volume.Mount!), header + $"""
                 {Needs(Target, CheckOf(volume))}
                 DefaultDependencies=no
@@ -65,35 +76,64 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
                 [Mount]
                 What={Literal(device)}
                 Where={volume.Mount}
-                Options=nosuid,nodev
+                Options={string.Join(',', options.OfType<string>())}
 
                 """);
-        }
-
-        string[] earlier = [];
-        foreach (string unit in service.Units)
-        {
-            yield return ($"{unit}.d/qublk-service.conf",
-                $"{header}{Needs([Target, .. Mounts])}{After(earlier)}\n");
-            earlier = [unit];
         }
 
         foreach (string unit in Address)
         {
-            ProcessStartInfo holder = OwnProgram.StartOf([AddressHolder.Verb, service.Address!, Files.Lease]);
             yield return (unit, header + $"""
-                Description=qublk: address {service.Address} of service {name}
-                {Needs([Target, .. Mounts])}{After(earlier)}
+                Description=qublk: address {string.Join(' ', service.Addresses())} of service {name}
+                {Needs(Target)}
                 [Service]
                 Type=notify
-                ExecStart={string.Join(' ', holder.ArgumentList.Prepend(holder.FileName).Select(Quoted))}
+                {Runs(AddressHolder.Verb, string.Join(',', service.Addresses()), Files.Lease)}
                 TimeoutStartSec=30
-                Restart=on-abort
                 CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_RAW
-                NoNewPrivileges=yes
 
                 """);
         }
+
+        foreach (string unit in Guard)
+        {
+            yield return (unit, header + $"""
+                Description=qublk: stops service {name} if the daemon is gone
+                {Needs(Target)}{After([.. Mounts, .. Address])}
+                Before={string.Join(' ', Parts)}
+                [Service]
+                {Runs(ServiceGuard.Verb, name, runDirectory)}
+
+                """);
+        }
+
+        string[] earlier = Guard;
+        foreach (string unit in service.Units)
+        {
+            yield return ($"{unit}.d/qublk-service.conf",
+                $"{header}{Needs([Target, .. Mounts])}{After(earlier)}\n{LateOrderOf(unit)}");
+            earlier = [unit];
+        }
+    }
+
+    // By default these types come before the daemon. With both orders, systemd would break the cycle at a
+    // shutdown by leaving out the daemon's stop.
+    private static string LateOrderOf(string unit) => Path.GetExtension(unit) switch
+    {
+        ".socket" or ".timer" =>
+            "DefaultDependencies=no\nConflicts=shutdown.target\nBefore=shutdown.target\n",
+        ".mount" => "DefaultDependencies=no\nConflicts=umount.target\nBefore=umount.target\n",
+        _ => "",
+    };
+
+    private static string Runs(params string[] arguments)
+    {
+        ProcessStartInfo start = OwnProgram.StartOf(arguments);
+        return $"""
+            ExecStart={string.Join(' ', start.ArgumentList.Prepend(start.FileName).Select(Quoted))}
+            Restart=on-abort
+            NoNewPrivileges=yes
+            """;
     }
 
     private static string CheckOf(ServiceVolume volume) => $"qublk-fsck@{volume.Volume}.service";

@@ -18,6 +18,12 @@ internal sealed record UnitFacts(
     /// <summary>The units with PartOf= it.</summary>
     public string[] Parts { get; init; } = [];
 
+    /// <summary>The units that start only after it.</summary>
+    public string[] Before { get; init; } = [];
+
+    /// <summary>Whether it is a service that starts after the early boot, as the daemon does.</summary>
+    public bool IsLateService { get; init; }
+
     public bool IsDown => ActiveState is "inactive" or "failed";
 
     public bool HasFailed => ActiveState == "failed";
@@ -28,7 +34,7 @@ internal sealed record UnitFacts(
 /// <summary>Runs systemctl and the other programs that services need.</summary>
 internal sealed class Systemctl(TimeProvider time)
 {
-    /// <summary>For questions. Starts and stops have the limits of their units.</summary>
+    /// <summary>For questions. Starts and stops have the limits of their service.</summary>
     public static readonly TimeSpan Limit = TimeSpan.FromSeconds(30);
 
     /// <summary>Gives a command for some units, and waits for its end.</summary>
@@ -49,7 +55,7 @@ internal sealed class Systemctl(TimeProvider time)
     public async Task<UnitFacts[]> ShowAsync(string[] units, CancellationToken over)
     {
         const string Properties = "LoadState,ActiveState,SubState,UnitFileState,Type,RemainAfterExit," +
-            "NRestarts,FragmentPath,ConsistsOf";
+            "NRestarts,FragmentPath,ConsistsOf,Before,DefaultDependencies";
         string output = units.Length == 0 ? ""
             : await AskAsync(["show", $"--property={Properties}", "--", .. units], over);
         return
@@ -65,7 +71,8 @@ internal sealed class Systemctl(TimeProvider time)
                     AwaitsRestart = Of("SubState") == "auto-restart",
                     Restarts = int.TryParse(Of("NRestarts"), out int restarts) ? restarts : 0,
                     File = Of("FragmentPath"),
-                    Parts = NamesIn(Of("ConsistsOf")),
+                    Parts = NamesIn(Of("ConsistsOf")), Before = NamesIn(Of("Before")),
+                    IsLateService = Path.GetExtension(unit) == ".service" && Of("DefaultDependencies") == "yes",
                 };
             }),
         ];
@@ -75,30 +82,39 @@ internal sealed class Systemctl(TimeProvider time)
             .Split([' ', '"'], StringSplitOptions.RemoveEmptyEntries);
     }
 
-    /// <summary>The parts of some units, and the parts of those, as far as systemd tells them.</summary>
+    /// <summary>Some units, followed by their parts and the parts of those.</summary>
     /// <param name="isOpened">Whether a unit's parts are wanted; null for all.</param>
-    public async Task<UnitFacts[]> PartsOfAsync(
+    /// <exception cref="CommandException">systemd does not answer.</exception>
+    public async Task<UnitFacts[]> ShowWithPartsAsync(
         string[] units, CancellationToken over, Func<UnitFacts, bool>? isOpened = null)
     {
         List<UnitFacts> all = [];
-        try
+        for (string[] next = units; next is not [];)
         {
-            for (string[] next = units; next is not [];)
-            {
-                all.AddRange(await ShowAsync(next, over));
-                next =
-                [
-                    .. all.Where(isOpened ?? (_ => true)).SelectMany(unit => unit.Parts)
-                        .Except(all.Select(unit => unit.Name), StringComparer.Ordinal),
-                ];
-            }
-        }
-        catch (CommandException)
-        {
-            // A stop must go on without them.
+            all.AddRange(await ShowAsync(next, over));
+            next =
+            [
+                .. all.Where(isOpened ?? (_ => true)).SelectMany(unit => unit.Parts)
+                    .Except(all.Select(unit => unit.Name), StringComparer.Ordinal),
+            ];
         }
 
-        return [.. all.Skip(units.Length)];
+        return [.. all];
+    }
+
+    /// <summary>Kills what has not stopped of some units and their parts, and returns its names.</summary>
+    /// <exception cref="CommandException">systemd does not answer.</exception>
+    public async Task<string[]> KillAsync(string[] units)
+    {
+        string[] left =
+            [.. (await ShowWithPartsAsync(units, default)).Where(one => !one.IsDown).Select(one => one.Name)];
+        if (left is not [])
+        {
+            // This fails for a unit without processes, after it has killed the others.
+            _ = await RunAsync(["systemctl", "kill", "--signal=KILL", "--", .. left], Limit);
+        }
+
+        return left;
     }
 
     /// <summary>Returns the output of a quick command.</summary>

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Net;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
@@ -8,10 +7,7 @@ using Ublk.Node.Volumes;
 namespace Ublk.Node.Services.Host;
 
 /// <summary>What a node's settings say about services.</summary>
-/// <param name="File">Where an operator changes them.</param>
-internal sealed record ServiceSettings(
-    string Run, string UnitDirectory, IReadOnlyList<string> ServiceUnits, IReadOnlyList<string> ServiceMounts,
-    string File);
+internal sealed record ServiceSettings(string Run, string UnitDirectory, ServicePermits Permits);
 
 /// <summary>
 /// Runs services through this host's systemd. Any thread; one change of a service at a time.
@@ -20,18 +16,10 @@ internal sealed record ServiceSettings(
 internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, TimeProvider time)
     : IServiceManager
 {
-    private static readonly TimeSpan s_probeLimit = TimeSpan.FromSeconds(1);
-
-    // The directories that systemd reads after /run/systemd/system.
-    private static readonly string[] s_weakerUnits =
-    [
-        "/run/systemd/system.attached/", "/run/systemd/generator/", "/usr/", "/lib/",
-        "/run/systemd/generator.late/",
-    ];
-
     private readonly Systemctl _systemd = new(time);
     private readonly ConcurrentDictionary<string, ServiceFiles> _files = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, HealthCheck> _checks = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, bool> _hasXfs = new(StringComparer.Ordinal);
 
     public IEnumerable<string> Installed => ServiceFiles.NamesIn(settings.Run);
 
@@ -43,36 +31,41 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         (await _systemd.RunAsync(["systemctl", "show", "--property=SystemState", "--value"], Systemctl.Limit))
             .Output.Trim() == "stopping";
 
-    public Task<string?> UnfitnessAsync(PeerServiceRequest request) =>
-        ProblemOfAsync(FindUnfitnessAsync(request));
+    public Task<string?> UnfitnessAsync(PeerServiceRequest request) => ProblemOfAsync(
+        new HostFitness(settings, hasDevices, _systemd, Mounts, time)
+            .FindProblemAsync(request, FilesOf(request.Service)));
 
     public Task<string?> PrepareAsync(ServiceVolume part, bool isBlank) => Mounts.PrepareAsync(part, isBlank);
 
     public Task<string?> InstallAsync(string service, ServiceDefinition? definition) =>
         ProblemOfAsync(WriteUnitsAsync(service, definition));
 
-    public Task<string?> StartAsync(ServiceRecord service, bool restarts, CancellationToken over) =>
-        ProblemOfAsync(StartUnitsAsync(service, restarts, over));
+    public Task<string?> StartAsync(ServiceRecord service, CancellationToken over) =>
+        ProblemOfAsync(StartAllAsync(service, over));
+
+    public Task<string?> StopUnitsAsync(string service, CancellationToken over) =>
+        ExitCodes.ProblemOfAsync(StopInTurnAsync(service, over));
 
     public Task<string?> StopAsync(string service, CancellationToken over) =>
-        ProblemOfAsync(StopUnitsAsync(service, over));
+        ProblemOfAsync(StopAllAsync(service, over));
 
-    public async Task KillAsync(string service)
+    public async Task<string?> KillAsync(string service)
     {
-        if (FilesOf(service).Installed.Read()?.Units is not [_, ..] units)
-        {
-            return;
-        }
-
-        string[] all = await WithPartsAsync([.. units], default);
-        _ = await _systemd.RunAsync(["systemctl", "kill", "--signal=KILL", "--", .. all], Systemctl.Limit);
+        Task<string[]> killed = _systemd.KillAsync([.. InstalledOf(service).Units]);
+        return await ExitCodes.ProblemOfAsync(killed) is null && await killed is [_, ..] units
+            ? Phrase.And(units) : null;
     }
 
     public async Task<ServiceTrouble?> CheckAsync(ServiceRecord service, CancellationToken over)
     {
-        if (StartOf(service.Name) is null || RefusalOf(service.Definition) is not null)
+        if (settings.Permits.RefusalOf(service.Definition) is { } refusal)
         {
-            return new("it was not started, or is no longer permitted", HealthCheck.DownPatience);
+            return new(TroubleKind.NotPermitted, $"this node {refusal}");
+        }
+
+        if (StartOf(service.Name) is null)
+        {
+            return new(TroubleKind.Down, "it was not started");
         }
 
         HealthCheck check = _checks.GetOrAdd(service.Name, new HealthCheck(_systemd, Mounts, time));
@@ -80,15 +73,15 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
             service.Definition, UnitsOf(service.Name, service.Definition).Running, over);
     }
 
-    public void LeaseAddress(string service, TimeSpan time)
+    public void Renew(string service, TimeSpan? units, TimeSpan? address)
     {
         try
         {
-            FilesOf(service).KeepLease(time);
+            FilesOf(service).Renew(units, address);
         }
         catch (IOException)
         {
-            // The run directory is full. The address then expires, which is safe.
+            // The run directory is full. The leases then end, which is safe.
         }
     }
 
@@ -96,58 +89,18 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
     private static async Task<string?> ProblemOfAsync(Task<string?> work) =>
         await ExitCodes.ProblemOfAsync(work) ?? await work;
 
-    private static string? UnfitnessOf(UnitFacts unit, bool isCheck, bool mayRun) => unit switch
-    {
-        { Name: ServiceUnits.AfterDaemon, LoadState: "loaded" } => null,
-        { LoadState: "not-found" } => $"lacks the unit {unit.Name}",
-        { LoadState: not "loaded" } => $"cannot load the unit {unit.Name}, which is {unit.LoadState}",
-        _ when isCheck => unit.EndsAtOnce ? null
-            : $"cannot use {unit.Name} as a check, because it needs Type=oneshot without RemainAfterExit",
-        { EndsAtOnce: true } => $"cannot keep {unit.Name} active, because it lacks RemainAfterExit=yes",
-        { UnitFileState: "enabled" or "enabled-runtime" } =>
-            $"would start {unit.Name} at each boot, because that unit is enabled; disable it there",
-        { IsDown: false } when !mayRun => $"runs {unit.Name} without the volumes; stop that unit there",
-        _ => null,
-    };
-
-    private async Task<string?> FindUnfitnessAsync(PeerServiceRequest request)
-    {
-        ServiceDefinition service = request.Definition;
-        if ((RefusalOf(service) ??
-            service.Volumes.Select(Mounts.UnfitnessOf).OfType<string>().FirstOrDefault())
-            is { } problem)
-        {
-            return problem;
-        }
-
-        // A service that is in place may be adopted while it runs.
-        bool mayRun = service.Volumes.All(Mounts.IsInPlace) || StartOf(request.Service) is not null;
-
-        string[] mounts = UnitsOf(request.Service, service).Mounts;
-        UnitFacts[] units =
-            await _systemd.ShowAsync([.. mounts, .. service.AllUnits(), ServiceUnits.AfterDaemon], default);
-        if (units.Take(mounts.Length).FirstOrDefault(OverridesOurs) is { } foreign)
-        {
-            return $"would use {foreign.File} instead of mounting the volume; remove that file there, and " +
-                "run 'systemctl daemon-reload'";
-        }
-
-        return mounts is not [] && !hasDevices ? "has no driver for block devices"
-            : units.Skip(mounts.Length)
-                .Select(unit => UnfitnessOf(unit, unit.Name == service.CheckUnit(), mayRun))
-                .OfType<string>().FirstOrDefault() ?? await UnfitnessOfAddressAsync(request);
-    }
-
-    private bool OverridesOurs(UnitFacts mount) =>
-        mount.File != "" && mount.File != Path.Combine(settings.UnitDirectory, mount.Name) &&
-        !s_weakerUnits.Any(directory => mount.File.StartsWith(directory, StringComparison.Ordinal));
-
     private async Task<string?> WriteUnitsAsync(string service, ServiceDefinition? definition)
     {
         KeptValue<ServiceDefinition> kept = FilesOf(service).Installed;
         ServiceDefinition? installed = kept.Read();
-        (string Path, string Text)[] wanted = FilesOf(service, definition);
-        string[] outdated = [.. FilesOf(service, installed).Select(one => one.Path)
+        string[] units = [.. definition?.Units ?? []];
+        string[] parts =
+        [
+            .. (await _systemd.ShowWithPartsAsync(units, default)).Skip(units.Length)
+                .Where(part => part.IsLateService).Select(part => part.Name).Order(StringComparer.Ordinal),
+        ];
+        (string Path, string Text)[] wanted = TextsOf(service, definition, parts);
+        string[] outdated = [.. TextsOf(service, installed, []).Select(one => one.Path)
             .Except(wanted.Select(one => one.Path), StringComparer.Ordinal)];
         if (outdated.Length == 0 && (definition is null || installed?.IsSameAs(definition) == true) &&
             wanted.All(one => File.Exists(one.Path) && File.ReadAllText(one.Path) == one.Text))
@@ -158,7 +111,7 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         Array.ForEach(Array.FindAll(outdated, File.Exists), File.Delete);
         if (definition is null)
         {
-            kept.Forget();
+            FilesOf(service).Forget();
         }
         else
         {
@@ -183,68 +136,89 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         }
     }
 
-    private async Task<string?> StartUnitsAsync(ServiceRecord service, bool restarts, CancellationToken over)
+    private async Task<string?> StartAllAsync(ServiceRecord service, CancellationToken over)
     {
         (string name, ServiceDefinition definition) = (service.Name, service.Definition);
-        if (RefusalOf(definition) is { } refusal)
+        bool isNew = StartOf(name) is null;
+        foreach (ServiceVolume part in definition.Volumes.Where(
+            one => one.Mount is not null && !Mounts.IsInPlace(one)))
         {
-            return $"this node {refusal}";
+            _hasXfs[part.Volume] = await Mounts.HasXfsAsync(part.Volume, over);
         }
 
-        bool isNew = StartOf(name) is null;
+        // Something may have been started or mounted by hand.
+        string? unfitness = isNew ? await UnfitnessAsync(new(name, definition, ProbesAddress: false))
+            : settings.Permits.RefusalOf(definition);
+        if ((unfitness ?? await InstallAsync(name, definition)) is { } problem)
+        {
+            return $"this node {problem}";
+        }
+
+        over.ThrowIfCancellationRequested();
         if (isNew)
         {
-            // Something may have been started or mounted by hand.
-            if ((await UnfitnessAsync(new(name, definition, ProbesAddress: false)) ??
-                await InstallAsync(name, definition)) is { } problem)
-            {
-                return $"this node {problem}";
-            }
-
             FilesOf(name).KeepStart(service);
         }
 
-        ServiceUnits units = UnitsOf(name, definition);
-        if (restarts)
-        {
-            await StopPartsAsync(definition, units, over);
-            await _systemd.OrderAsync("stop", [.. definition.Units, .. units.Address], over);
-        }
-
-        _ = _checks.TryRemove(name, out _);
-
         // A unit that has failed too often would be refused. The command fails for one that is not loaded.
-        string[] all = await WithPartsAsync(units.Running, over);
-        _ = await _systemd.RunAsync(["systemctl", "reset-failed", "--", .. all], Systemctl.Limit, over);
+        ServiceUnits units = UnitsOf(name, definition);
+        UnitFacts[] before = await _systemd.ShowWithPartsAsync(units.Running, over);
+        _ = await _systemd.RunAsync(
+            ["systemctl", "reset-failed", "--", .. before.Select(unit => unit.Name)], Systemctl.Limit, over);
         await _systemd.OrderAsync("start", [units.Target, .. units.FilesystemChecks], over);
         await _systemd.OrderAsync("start", units.Mounts, over);
 
         // If all run there already, a failure would move the service away from what they have written.
-        if (Mounts.StrangerIn(definition) is { } stranger &&
-            (isNew || (await _systemd.ShowAsync([.. definition.Units], over)).Any(unit => unit.IsDown)))
+        if (Mounts.StrangerIn(definition) is { } stranger && (isNew ||
+            before.Any(unit => unit.IsDown && definition.Units.Contains(unit.Name, StringComparer.Ordinal))))
         {
             return $"this node {stranger}";
         }
 
-        string[][] stages = [.. definition.Units.Select(unit => (string[])[unit]), units.Address];
-        foreach (string[] stage in stages)
+        // The address comes first, so that a unit can bind it.
+        foreach (string unit in (string[])[.. units.Address, .. units.Guard, .. definition.Units])
         {
-            await _systemd.OrderAsync("start", stage, over);
+            await _systemd.OrderAsync("start", [unit], over);
         }
 
         return null;
     }
 
-    private async Task<string?> StopUnitsAsync(string service, CancellationToken over)
+    // A unit's stop does not wait for its parts, and nothing orders those among the other units.
+    private async Task StopInTurnAsync(string service, CancellationToken over)
+    {
+        if (_checks.TryRemove(service, out HealthCheck? check))
+        {
+            await check.AwaitProbeAsync(over);
+        }
+
+        // Units that this host has not started, or may not start again, are left running.
+        ServiceDefinition definition = InstalledOf(service);
+        if (StartOf(service) is null || settings.Permits.RefusalOf(definition) is not null)
+        {
+            return;
+        }
+
+        foreach (string unit in UnitsOf(service, definition).Address.Concat(definition.Units).Reverse())
+        {
+            string[] all = [.. (await _systemd.ShowWithPartsAsync([unit], over)).Select(one => one.Name)];
+            _ = await _systemd.RunAsync(["systemctl", "stop", "--", .. all], Timeout.InfiniteTimeSpan, over);
+        }
+    }
+
+    private async Task<string?> StopAllAsync(string service, CancellationToken over)
     {
         ServiceFiles files = FilesOf(service);
+        if (files.Start is null)
+        {
+            return null;
+        }
 
-        // If the definition is lost, the target still ends all that requires it.
-        ServiceDefinition definition = files.Installed.Read() ?? new() { Volumes = [] };
+        // The target's stop ends all that requires it, also if the definition is lost. It ends last, also if
+        // the stop of another unit has failed.
+        _ = await ExitCodes.ProblemOfAsync(StopInTurnAsync(service, over));
+        ServiceDefinition definition = InstalledOf(service);
         ServiceUnits units = UnitsOf(service, definition);
-        await StopPartsAsync(definition, units, over);
-
-        // The target's stop ends last, also if the stop of another unit has failed.
         await _systemd.OrderAsync("stop", [units.Target], over);
         bool hasVolumes = files.Start!.HasVolumes;
         if (!hasVolumes)
@@ -263,83 +237,21 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         return null;
     }
 
-    // The record comes from the cluster, where a remote access can write it.
-    private string? RefusalOf(ServiceDefinition service)
-    {
-        string Advice(string setting) =>
-            $"add it to \"{setting}\" in {settings.File} there, and restart the daemon";
-        if (service.AllUnits().Except(settings.ServiceUnits, StringComparer.Ordinal)
-            .FirstOrDefault() is { } unit)
-        {
-            return $"does not permit the unit {unit}; {Advice("service-units")}";
-        }
-
-        return service.Mounts().Except(settings.ServiceMounts, StringComparer.Ordinal).FirstOrDefault()
-            is { } mount ? $"does not permit the mount point {mount}; {Advice("service-mounts")}" : null;
-    }
-
-    private async Task<string?> UnfitnessOfAddressAsync(PeerServiceRequest request)
-    {
-        if (request.Definition.Address is not { } text)
-        {
-            return null;
-        }
-
-        FloatingAddress address = FloatingAddress.Find(text);
-        if (address.LinkProblem is { } noLink)
-        {
-            return noLink;
-        }
-
-        ServiceFiles files = FilesOf(request.Service);
-        if (files.Start is not null && files.Installed.Read()?.Address == text)
-        {
-            return null;
-        }
-
-        if (FloatingAddress.IsHere(address.Address))
-        {
-            return $"has the address {address.Address} already";
-        }
-
-        if (!request.ProbesAddress)
-        {
-            return null;
-        }
-
-        long began = time.GetTimestamp();
-
-        // A machine whose firewall drops the connection has still answered the kernel's question for it.
-        var place = new IPEndPoint(address.Address, request.Definition.CheckPort() ?? TcpProbe.UnusedPort);
-        return await TcpProbe.RunAsync(place, s_probeLimit, time, default) != TcpAnswer.None ||
-            address.HasAnsweredWithin(time.GetElapsedTime(began) + (s_probeLimit / 2))
-            ? $"finds another machine at {address.Address}; choose a free address" : null;
-    }
-
-    // Nothing orders the parts of a unit among the other units, and systemd would unmount while they run.
-    private async Task StopPartsAsync(ServiceDefinition service, ServiceUnits units, CancellationToken over)
-    {
-        if (await _systemd.PartsOfAsync([.. service.Units], over) is [])
-        {
-            return;
-        }
-
-        foreach (string unit in service.Units.Concat(units.Address).Reverse())
-        {
-            string[] all = await WithPartsAsync([unit], over);
-            _ = await _systemd.RunAsync(["systemctl", "stop", "--", .. all], Timeout.InfiniteTimeSpan, over);
-        }
-    }
-
-    private async Task<string[]> WithPartsAsync(string[] units, CancellationToken over) =>
-        [.. units, .. (await _systemd.PartsOfAsync(units, over)).Select(part => part.Name)];
-
     private ServiceFiles FilesOf(string service) =>
         _files.GetOrAdd(service, static (name, run) => new(run, name), settings.Run);
 
-    private (string Path, string Text)[] FilesOf(string service, ServiceDefinition? definition) =>
-        definition is null ? [] : [.. UnitsOf(service, definition).All()
-            .Select(file => (Path.Combine(settings.UnitDirectory, file.Path), file.Text))];
+    private ServiceDefinition InstalledOf(string service) =>
+        FilesOf(service).Installed.Read() ?? new() { Volumes = [] };
+
+    private (string Path, string Text)[] TextsOf(
+        string service, ServiceDefinition? definition, string[] parts) => definition is null ? [] :
+        [
+            .. new ServiceUnits(service, definition, settings.Run)
+                {
+                    Parts = parts, HasXfs = volume => _hasXfs.GetValueOrDefault(volume),
+                }
+                .All().Select(file => (Path.Combine(settings.UnitDirectory, file.Path), file.Text)),
+        ];
 
     private ServiceUnits UnitsOf(string service, ServiceDefinition definition) =>
         new(service, definition, settings.Run);

@@ -1,7 +1,8 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
+using Ublk.Node.Operations;
 
-namespace Ublk.Node.Operations;
+namespace Ublk.Node.Services;
 
 /// <summary>What the records and the reports say about services.</summary>
 internal static class ServiceViews
@@ -12,15 +13,20 @@ internal static class ServiceViews
         uint? host = service.HostIn(state);
         NodeReport? report = observed.ReportOf(host ?? 0);
         ServiceStatus? status = ServiceStatus.OfHost(report?.Services, service);
-        return new ServiceView
+        return service.Definition.CopyTo(new ServiceView
         {
-            Name = service.Name, Volumes = service.Definition.Volumes, Units = service.Definition.Units,
-            Address = service.Definition.Address, Check = service.Definition.Check,
-            IsPaused = service.IsPaused,
+            Name = service.Name, Volumes = [], IsPaused = service.IsPaused,
             Node = host is { } id ? state.Node(id)?.Name : null,
-            State = host is null ? ServiceState.Stopped : StateOf(service, status?.Stage),
+            State = (host, service.ReservedBy) switch
+            {
+                (null, null) => ServiceState.Stopped,
+                (null, _) => ServiceState.Starting,
+                _ => StateOf(service, status?.Stage),
+            },
             Problem = (host, report, status) switch
             {
+                (null, _, _) when state.Node(service.ReservedBy ?? 0) is { } starter =>
+                    $"a command on node {starter.Name} prepares its volumes, or was interrupted",
                 (null, _, _) => null,
                 (_, null, _) => "that node does not answer",
                 (_, _, null) => "that node has not seen the last change of the service yet",
@@ -29,6 +35,7 @@ internal static class ServiceViews
             Spares =
             [
                 .. state.Nodes.Where(node => node is { IsMember: true, IsWitness: false } && node.Id != host)
+                    .Where(service.Definition.Allows)
                     .Select(node => new SpareHost(node.Name, UnfitnessOf(observed, node, service))
                     {
                         IsChecking = observed.ReportOf(node.Id) is { } spare &&
@@ -40,7 +47,7 @@ internal static class ServiceViews
                 .. service.FailedHostsAt(now.ToUnixTimeMilliseconds())
                     .Select(node => state.Node(node)?.Name).OfType<string>(),
             ],
-        };
+        });
     }
 
     private static ServiceState StateOf(ServiceRecord service, ServiceStage? stage) => stage switch
