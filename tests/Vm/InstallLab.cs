@@ -59,13 +59,14 @@ internal sealed class InstallLab : IDisposable
 
     /// <summary>Boots hosts with the addresses 192.0.2.1, 192.0.2.2 and so on.</summary>
     /// <param name="packages">What they have beyond Debian's base, separated by commas.</param>
-    public async Task BootAsync(string[] names, string packages = "")
+    /// <param name="slowClock">How many times slower their clocks run, as with eng/vm.</param>
+    public async Task BootAsync(string[] names, string packages = "", int slowClock = 1)
     {
         string disk = $"{Files}.img";
         File.Copy(Path.Combine(Checkout.Root, "tests/Vm/install/writer"), Path.Combine(Files, "writer"));
         await RunAsync("mke2fs", "-q", "-t", "ext4", "-O", "^has_journal", "-d", Files, disk, "1G");
-        _hosts.AddRange(names.Select((name, i) =>
-            new InstallHost(name, _directory.FullName, $"192.0.2.{i + 1}", Cable, disk, packages)));
+        _hosts.AddRange(names.Select((name, i) => new InstallHost(
+            name, _directory.FullName, $"192.0.2.{i + 1}", Cable, disk, packages, $"{slowClock}")));
         await Task.WhenAll(_hosts.Select(async host =>
         {
             await host.BootAsync();

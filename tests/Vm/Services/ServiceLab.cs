@@ -11,7 +11,7 @@ public abstract class ServiceLab(params string[] pages) : IDisposable
     protected const string Address = "192.0.2.50";
 
     // Emulated hosts on shared processors stall for seconds. tests/Cluster/Services has the default.
-    private const string Silence = "15s";
+    private const string Silence = "6s";
 
     private static readonly TimeSpan s_limit = TimeSpan.FromMinutes(4);
 
@@ -53,7 +53,7 @@ public abstract class ServiceLab(params string[] pages) : IDisposable
         await Lab.PackageAsync("1.0.0");
         await Lab.BootAsync(
             ["alpha", "beta", "gamma"],
-            "postgresql,nfs-kernel-server,lvm2,xfsprogs,nftables,iproute2,network-manager");
+            "postgresql,nfs-kernel-server,lvm2,xfsprogs,nftables,iproute2,network-manager", slowClock: 2);
         await Task.WhenAll(Lab.Hosts.Select(host => host.DoAsync(
             "export PAGER=cat; dpkg -i qublk_*.deb && " +
             $"sed -i '1a \"silence\": \"{Silence}\",' /etc/qublk/qublk.json && systemctl restart qublk")));

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # title: guests on ublk devices migrate between two QEMUs; the Proxmox VE plugin; with full counts, libvirt
 # disk: 2G
+# slow-clock: 3
 # memory: 2G
 # timeout: 900
 # full-timeout: 2400

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # title: the Proxmox VE plugin on ublk devices and XFS: a container's filesystem, import and export
 # disk: 4G
+# slow-clock: 3
 # memory: 2G
 # timeout: 1200
 # kernels: 6.12 newest
