@@ -54,7 +54,8 @@ internal static partial class ClusterMachine
         {
             return Change.Not(CommandStatus.Refused,
                 $"service {define.Service} is on node {host.Name}, which would not be among its hosts; " +
-                $"move it first: qublk service move {define.Service} {define.Definition.Hosts![0]}");
+                $"allow both first, and then move it: qublk service set {define.Service} --hosts " +
+                string.Join(',', [host.Name, .. define.Definition.Hosts!]));
         }
 
         if (before is null && state.Services.Count >= ServiceRules.MaxServices)

@@ -40,8 +40,8 @@ internal sealed class ServiceMachine(string name, TimeSpan pausing)
     private Ending _ending;
     private (ulong DefinedAt, string? Problem)? _fitness;
 
-    // The last start, and how many of those before it have failed in a row.
-    private (TimeSpan At, int Retries) _attempt;
+    // The last start, how many before it have failed in a row, and whether a check has passed since.
+    private (TimeSpan At, int Retries, bool HasRun) _attempt;
 
     // Why it does not run, or why its stop has failed.
     private string? _problem;
@@ -225,14 +225,16 @@ internal sealed class ServiceMachine(string name, TimeSpan pausing)
     // Returns whether the units are to be killed now.
     private bool EnforceLimits(Job job)
     {
-        if (job.Work == ServiceWork.Start && _facts.Now - job.At >= StartLimit)
+        if (job.Work == ServiceWork.Start && _facts.Now - job.At >= StartLimit &&
+            _facts.Own is { IsPaused: false })
         {
             string limit = Durations.Format((long)StartLimit.TotalSeconds);
             Fail($"it has not started within {limit}", Remedy.Remount);
             Enter(Stage.Restarting);
         }
 
-        switch (job.Stop?.Next(_facts))
+        bool isUrgent = _facts.Own is { Departure.IsForced: true } && !IsShuttingDown;
+        switch (job.Stop?.Next(_facts, isUrgent))
         {
             case StopStep.Kill:
                 return true;
@@ -289,7 +291,7 @@ internal sealed class ServiceMachine(string name, TimeSpan pausing)
 
         Enter(Stage.Starting);
         _troubles.Clear();
-        _attempt.At = _facts.Now;
+        (_attempt.At, _attempt.HasRun) = (_facts.Now, false);
         return ServiceWork.Start;
     }
 
@@ -323,21 +325,21 @@ internal sealed class ServiceMachine(string name, TimeSpan pausing)
             }
 
             _troubles.Clear();
-            (_failure, _problem) = (null, null);
+            (_failure, _problem, _attempt.HasRun) = (null, null, true);
             _attempt.Retries = _facts.Now - _attempt.At >= s_soundRun ? 0 : _attempt.Retries;
             return;
         }
 
         _ = _troubles.TryAdd(trouble.Kind, _facts.Now);
-        if (_stage.Name == Stage.Failed)
-        {
-            _failure = trouble.Remedy;
-        }
-        else if (_facts.Now - _troubles[trouble.Kind] >= trouble.PatienceWith(StartLimit))
+
+        // Only the operator can know that a unit needs long to serve after systemd calls it started.
+        bool isWarmingUp = trouble.Kind == TroubleKind.CheckFails && !_attempt.HasRun &&
+            _facts.Own?.Definition.StartSeconds is not null && _facts.Now - _attempt.At < StartLimit;
+        if (!isWarmingUp && _facts.Now - _troubles[trouble.Kind] >= trouble.PatienceWith(StartLimit))
         {
             Fail(trouble.Text, trouble.Remedy);
         }
-        else
+        else if (_stage.Name != Stage.Failed)
         {
             Enter(Stage.Doubtful);
             _problem = _failure is null ? trouble.Text : _problem;
@@ -376,8 +378,13 @@ internal sealed class ServiceMachine(string name, TimeSpan pausing)
             Events.Enqueue((EventKinds.ServiceFailed, $"has failed here: {problem}"));
         }
 
-        Enter(Stage.Failed);
-        (_failure, _problem) = (remedy, problem);
+        // A failed start says best what is wrong, as long as the same would mend it.
+        bool isKnown = _stage.Name == Stage.Failed && _failure == remedy;
+        if (!isKnown)
+        {
+            Enter(Stage.Failed);
+            (_failure, _problem) = (remedy, problem);
+        }
     }
 
     // Enters a stage in which earlier failures do not count.

@@ -12,6 +12,8 @@ namespace Ublk.Node.Services;
 /// </summary>
 internal sealed class ServiceReservations(ClusterAccess cluster)
 {
+    private static readonly TimeSpan s_pingPause = TimeSpan.FromSeconds(2);
+
     private readonly SerialQueue _starts = new();
 
     public void Map(RpcRoutes routes) => routes.MapOrder(
@@ -50,12 +52,24 @@ internal sealed class ServiceReservations(ClusterAccess cluster)
         while (state.Service(name) is { ReservedBy: { } node } reserved && reserved.Version != awaited &&
             state.Node(node) is { IsMember: true })
         {
-            _ = await ExitCodes.ProblemOfAsync(
-                cluster.AskAsync(node, NodeRpcs.AwaitReservation, new(name), ended));
+            await AwaitAtAsync(node, name, ended);
             (awaited, state) = (reserved.Version, await cluster.Metadata.ReadAsync(ended));
         }
 
         return state;
+    }
+
+    // A command may take minutes, so only a ping tells that its node hangs.
+    private async Task AwaitAtAsync(uint node, string name, CancellationToken ended)
+    {
+        Task over = ExitCodes.ProblemOfAsync(
+            cluster.AskAsync(node, NodeRpcs.AwaitReservation, new(name), CancellationToken.None));
+        do
+        {
+            await over.WaitAtMostAsync(s_pingPause, cluster.Time, ended);
+        }
+        while (!over.IsCompleted && await ExitCodes.ProblemOfAsync(
+            cluster.AskAsync(node, NodeRpcs.Ping, Nothing.Value, ended)) is null);
     }
 
     // Returns false if another command has come first.

@@ -13,7 +13,8 @@ internal enum TroubleKind
     /// <summary>The host has no carrier or no subnet for an address.</summary>
     NoLink,
     NoAddress,
-    /// <summary>The check fails, a unit waits for its restart, or systemd does not answer.</summary>
+    CheckFails,
+    /// <summary>A unit waits for its restart, or systemd does not answer.</summary>
     NotServing,
     /// <summary>A unit starts or stops by itself.</summary>
     Changing,
@@ -48,7 +49,7 @@ internal sealed record ServiceTrouble(TroubleKind Kind, string Text)
         TroubleKind.NoLink or TroubleKind.NoAddress => TimeSpan.FromSeconds(10),
 
         // systemd restarts a unit on its host first, if the unit asks for that.
-        TroubleKind.NotServing => TimeSpan.FromSeconds(30),
+        TroubleKind.NotServing or TroubleKind.CheckFails => TimeSpan.FromSeconds(30),
         TroubleKind.Changing => startLimit,
 
         // No other node has what the units have written there, so the service must not move by itself.

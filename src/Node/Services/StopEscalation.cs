@@ -19,14 +19,17 @@ internal sealed class StopEscalation(TimeSpan began)
     private static readonly TimeSpan s_unmountLimit = TimeSpan.FromSeconds(90);
 
     private TimeSpan? _killAt;
+    private TimeSpan? _firstKillAt;
 
     /// <summary>The units that the last kill has found running; null for none.</summary>
     public string? Holders { get; set; }
 
-    public StopStep Next(ServiceFacts facts)
+    /// <param name="isUrgent">Whether the service leaves by force, so that no longer limit applies.</param>
+    public StopStep Next(ServiceFacts facts, bool isUrgent)
     {
-        TimeSpan limit = began +
-            TimeSpan.FromSeconds(facts.Service?.Definition.StopSeconds ?? ServiceDefinition.UsualStopSeconds);
+        const long Usual = ServiceDefinition.UsualStopSeconds;
+        long seconds = facts.Service?.Definition.StopSeconds ?? Usual;
+        TimeSpan limit = began + TimeSpan.FromSeconds(isUrgent ? Math.Min(seconds, Usual) : seconds);
         if (facts.Start is { HasVolumes: false } && facts.Now + KillPause < limit)
         {
             _killAt ??= facts.Now + KillPause;
@@ -35,9 +38,10 @@ internal sealed class StopEscalation(TimeSpan began)
         if (facts.Now >= (_killAt ?? limit))
         {
             _killAt = facts.Now + KillPause;
+            _firstKillAt ??= facts.Now;
             return StopStep.Kill;
         }
 
-        return facts.Now >= limit + s_unmountLimit ? StopStep.GiveUp : StopStep.Wait;
+        return facts.Now >= _firstKillAt + s_unmountLimit ? StopStep.GiveUp : StopStep.Wait;
     }
 }

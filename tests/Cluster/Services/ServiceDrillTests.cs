@@ -54,7 +54,11 @@ public sealed class ServiceDrillTests
             ["cut-off", "--service", "web", "--confirm", "gamma", "--for", "8s",
              "--max-resync", "30s", "--json"]);
         Assert.Equal("fail", DrillCluster.VerdictOf(outcome.Json));
-        Assert.Contains("no other node has taken service web over", $"{outcome.Json.GetProperty("reasons")}");
+
+        // By then it may have failed on both, and have returned to gamma.
+        Assert.Matches(
+            "service web does not answer any more|no other node has taken service web over",
+            $"{outcome.Json.GetProperty("reasons")}");
     });
 
     // The second unit runs and gets the address, but nothing listens at the port of its check.

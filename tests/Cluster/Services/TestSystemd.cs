@@ -35,7 +35,7 @@ internal sealed class TestSystemd(TestNode node) : IAsyncDisposable
     public string[] Variables =>
     [
         "env", $"PATH={Home}:{Environment.GetEnvironmentVariable("PATH")}",
-        $"QUBLK_UNIT_DIRECTORY={Units}", "QUBLK_SERVICE_UNITS=app,absent,stack.target,probe",
+        $"QUBLK_UNIT_DIRECTORY={Units}", "QUBLK_SERVICE_UNITS=app,absent,stack.target,probe,db",
         "QUBLK_SERVICE_MOUNTS=/srv/old",
     ];
 

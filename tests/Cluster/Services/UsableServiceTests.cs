@@ -85,7 +85,7 @@ public sealed class UsableServiceTests
         await cluster.Alpha.DoAsync("service", "move", "web", "beta");
         Assert.Equal("alpha starts\nalpha has stopped\nbeta starts\n", await File.ReadAllTextAsync(steps));
 
-        (await cluster[cluster.Beta].AskAsync("kill", "--signal=KILL", Part)).Done();
+        (await cluster[cluster.Beta].AskAsync("kill", Part)).Done();
         _ = await cluster.RunningElsewhereAsync(cluster.Beta);
     });
 
@@ -114,7 +114,9 @@ public sealed class UsableServiceTests
         }
 
         (await CreateAsync(
-            cluster, $"--unit app --address {ServiceCluster.Address} --address 203.0.113.7@front")).Done();
+            cluster,
+            $"--volume wal --unit app --address {ServiceCluster.Address} --address 203.0.113.7@front"))
+            .Done();
         await cluster.SettleAsync();
         cluster.All.Network.Plug(0, isIn: false);
         TestNode next = await cluster.NextHostAsync(cluster.Alpha);
@@ -126,13 +128,14 @@ public sealed class UsableServiceTests
     [Fact]
     public Task AHostWithoutADaemonStopsTheUnits() => ServiceCluster.RunAsync(async cluster =>
     {
-        (await CreateAsync(cluster, "--unit app")).Done();
+        (await CreateAsync(cluster, "--volume wal --unit app")).Done();
         await cluster.SettleAsync();
         await cluster.Alpha.TerminateAsync();
         _ = await cluster.RunningElsewhereAsync(cluster.Alpha);
         await Wait.UntilAsync(
             async () => !await cluster[cluster.Alpha].IsActiveAsync("qublk-service@web.target"),
             () => "alpha goes on");
+        Assert.NotEqual(0, (await cluster[cluster.Alpha].AskAsync("start", "app")).Code);
         Assert.False(await cluster[cluster.Alpha].IsActiveAsync("app"));
     });
 
@@ -141,7 +144,14 @@ public sealed class UsableServiceTests
     {
         (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);
         await cluster[alpha].ChangeUnitAsync("ExecStop=sleep 1d\nTimeoutStopSec=infinity");
-        (await CreateAsync(cluster, "--unit app")).Done();
+        string saved = $"{alpha.Log}.saved";
+        foreach (TestNode node in cluster.All.Nodes)
+        {
+            await cluster[node].AddUnitAsync(
+                "db.service", $"[Service]\nExecStart=sleep 1d\nExecStop=sh -c 'kill $MAINPID && >{saved}'\n");
+        }
+
+        (await CreateAsync(cluster, "--unit db --unit app")).Done();
         await alpha.DoAsync(
             "service", "set", "web", "--stop-timeout", "2s", "--start-timeout", "5s",
             "--hosts", "alpha,beta");
@@ -151,10 +161,35 @@ public sealed class UsableServiceTests
         await cluster[beta].ChangeUnitAsync(
             "ExecStartPre=sh -c 'trap \"\" TERM; sleep 1d'\nTimeoutSec=infinity");
         (await alpha.TypeAsync("service move web beta --no-wait")).Done();
-        await alpha.UntilPrintedAsync("events", "so app.service was killed");
+        await alpha.UntilPrintedAsync("events --since 1h", "so app.service was killed");
+        await Wait.UntilAsync(() => File.Exists(saved), () => "db does not stop in order");
         Assert.Equal(alpha.Name, await cluster.RunningElsewhereAsync(beta));
-        await beta.UntilPrintedAsync("events", "it has not started within 5 s");
+        await beta.UntilPrintedAsync("events --since 1h", "it has not started within 5 s");
         Assert.Equal("failed", (await cluster[beta].AskAsync("is-active", "app")).Output.Trim());
+    });
+
+    [Theory]
+    [InlineData("", "would not stop db.service with stack.target")]
+    [InlineData("DefaultDependencies=no\nBefore=basic.target", "comes before basic.target")]
+    public Task AUnitThatWouldNotStopInOrderIsRefused(string lines, string cause) => ServiceCluster.RunAsync(
+        async cluster =>
+        {
+            TestSystemd systemd = cluster[cluster.Alpha];
+            await systemd.AddUnitAsync("stack.target", "[Unit]\nWants=db.service\n");
+            await systemd.AddUnitAsync("db.service", $"[Unit]\n{lines}\n[Service]\nExecStart=sleep 1d\n");
+            string units = lines == "" ? "--unit stack.target" : "--unit db";
+            Assert.Contains(cause, (await CreateAsync(cluster, units)).Error);
+        });
+
+    [Fact]
+    [Trait("Kind", "Long")]
+    public Task AStartTimeoutCoversTheFirstCheck() => ServiceCluster.RunAsync(async cluster =>
+    {
+        await cluster[cluster.Alpha].ChangeUnitAsync(
+            $"ExecStart=\nExecStart=sh -c 'sleep 40; exec nbdkit -f --port {TestSystemd.Port} null'");
+        Outcome created =
+            await CreateAsync(cluster, $"--unit app --check tcp:{TestSystemd.Port} --start-timeout 5m");
+        Assert.Contains("runs on node alpha", created.Text);
     });
 
     [Fact]

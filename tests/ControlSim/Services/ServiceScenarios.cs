@@ -1,8 +1,8 @@
 namespace Ublk.ControlSim;
 
 /// <summary>
-/// What can happen to a blank volume between a creation's attach and its mkfs, each in an exact order. No
-/// planner runs, and nothing else fails.
+/// What can happen to a blank volume between a creation's attach and its mkfs, each in an exact order, and
+/// what a stalled volume costs. Only the latter has the daemons' loops, and nothing else fails.
 /// </summary>
 internal sealed class ServiceScenarios(Cluster cluster)
 {
@@ -35,10 +35,11 @@ internal sealed class ServiceScenarios(Cluster cluster)
             one => one.AFailedCreationSparesARestartedHostAsync(),
             one => one.AFailedCreationSparesAnotherAttachmentAsync(),
         ];
+        Func<ServiceScenarios, Task> stall = one => one.AStalledVolumeCostsNoOtherAddressAsync();
         bool haveAllPassed = true;
-        foreach (Func<ServiceScenarios, Task> scenario in all)
+        foreach (Func<ServiceScenarios, Task> scenario in all.Append(stall))
         {
-            var world = new World(seed: 1) { RunsLoops = false };
+            var world = new World(seed: 1) { RunsLoops = scenario == stall };
             world.Checks.Add(new ServiceCheck(world));
             var cluster = new Cluster(world, "a", nodes: 3);
             cluster.Start();
@@ -134,6 +135,31 @@ internal sealed class ServiceScenarios(Cluster cluster)
             return "the device is gone";
         };
         Expect(await CreateAsync() is not null && Volume.Attachment is not null, "another attachment stays");
+    }
+
+    private async Task AStalledVolumeCostsNoOtherAddressAsync()
+    {
+        _ = await Asker.CallAsync(
+            VolumeApi.CreateVolume, new VolumeRequest { Name = "web", SizeBytes = 4 * Block.Bytes });
+        foreach ((string name, string address) in new[] { (Name, "192.0.2.50"), ("web", "192.0.2.51") })
+        {
+            _ = await Asker.CallAsync(ServiceApi.CreateService, new ServiceRequest
+            {
+                Name = name, Volumes = [new(name)], Units = [name], Address = address, Node = Host.Name,
+            });
+        }
+
+        bool HasAddress(string service) => Host.Services.Starts[service].AddressEndsMs > World.NowMs;
+        await World.Time.DelayAsync(15_000);
+        Expect(HasAddress(Name), "a service has its address before the stall");
+        Host.Daemon!.Volumes.Find(Name)!.IsStalled = true;
+        for (int look = 0; look < 300; look++)
+        {
+            await World.Time.DelayAsync(100);
+            Expect(HasAddress("web"), "the other service keeps its address");
+        }
+
+        Expect(!HasAddress(Name), "the address of the stalled service expires");
     }
 
     // Its new epochs are recorded only seconds later.

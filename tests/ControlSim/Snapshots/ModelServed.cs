@@ -43,6 +43,11 @@ internal sealed class ModelServed(ModelAttachment attachment) : IServedVolume
     // The model's leases end the moment that another writer claims the replicas, so they are short.
     public Task<TimeSpan> LeaseLeftAsync()
     {
+        if (attachment.IsStalled)
+        {
+            return new TaskCompletionSource<TimeSpan>().Task;
+        }
+
         attachment.Writer?.Step();
         return Task.FromResult(TimeSpan.FromMilliseconds(attachment.Writer is { HasLease: true } ? 100 : 0));
     }

@@ -29,6 +29,9 @@ internal sealed class ModelAttachment(Daemon daemon, VolumeRecord first, PeerAtt
 
     public bool IsReadOnly => request.IsReadOnly;
 
+    /// <summary>Whether its I/O loop leaves the question for its lease unanswered.</summary>
+    public bool IsStalled { get; set; }
+
     public bool IsForService => request.IsForService == true;
 
     /// <summary>Whether anybody but the creation of a service was told that it may use the volume.</summary>

@@ -14,7 +14,7 @@ public sealed class HostFaultTests : ServiceLab
         // Sockets start before the daemon, unless they are told otherwise.
         await OnBothAsync(
             "cd /etc/systemd/system && printf '[Socket]\\nListenStream=7\\n' >echo.socket && " +
-            "printf '[Service]\\nExecStart=true\\n' >echo.service && cd && " +
+            "printf '[Service]\\nType=oneshot\\nExecStart=true\\n' >echo.service && cd && " +
             "sed -i '1a \"service-units\": [\"postgresql@17-main\", \"echo.socket\"],' " +
             "/etc/qublk/qublk.json && " +
             "sed -i '1a \"service-mounts\": [\"/srv/pg\", \"/srv/pg-wal\"],' /etc/qublk/qublk.json && " +

@@ -15,41 +15,42 @@ internal sealed class HealthCheck(Systemctl systemd, ServiceMounts mounts, TimeP
 
     // The counts of systemd that each unit has had within the window, oldest first.
     private readonly List<(string Unit, int Restarts, long At)> _seen = [];
+
+    // The parts that it has seen running.
+    private readonly HashSet<string> _started = new(StringComparer.Ordinal);
     private Task<string?>? _probe;
 
     /// <param name="running">The units that must be active.</param>
     public async Task<ServiceTrouble?> RunAsync(
         ServiceDefinition service, string[] running, CancellationToken over)
     {
-        // This comes first, because the units fail with their filesystem, and their restart does not mend it.
-        _probe ??= mounts.FindDeadAsync(service);
-        await AwaitProbeAsync(over);
-        if (_probe is { IsCompleted: true } probed)
-        {
-            _probe = null;
-            if (await probed is { } dead)
-            {
-                return new(TroubleKind.DeadFilesystem, dead);
-            }
-        }
-
-        Task<UnitFacts[]> shown = systemd.ShowWithPartsAsync(running, over, unit => unit.IsTarget);
+        Task<UnitFacts[]> shown = systemd.ShowWithPartsAsync(running, over, unit => unit.IsUmbrella);
         if (await ExitCodes.ProblemOfAsync(shown) is { } unanswered)
         {
             return new(TroubleKind.NotServing, $"this node {unanswered}");
         }
 
-        // A target stays active whatever becomes of its parts. Those may end, and a job among them may fail.
-        UnitFacts[] units = (await shown)[..running.Length];
-        UnitFacts[] parts = [.. (await shown).Skip(running.Length).Where(part => !part.EndsAtOnce)];
-        if ((Array.Find(units, unit => unit.IsDown) ?? Array.Find(parts, unit => unit.HasFailed)) is { } down)
+        // A job among the parts may end, and may fail.
+        UnitFacts[] all = await shown, units = all[..running.Length];
+        UnitFacts[] parts = [.. all.Skip(running.Length).Where(part => !part.EndsAtOnce)];
+        UnitFacts[] filesystems = Array.FindAll(units, unit => unit.Where != "");
+
+        // These two come first, because the units fail with them, and a restart does not mend them.
+        if (await FindDeadAsync([.. filesystems.Select(unit => unit.Where)], over) is { } dead)
         {
-            return new(TroubleKind.Down, $"{down.Name} is {down.ActiveState}");
+            return new(TroubleKind.DeadFilesystem, dead);
         }
 
-        if (mounts.StrangerIn(service) is { } stranger)
+        if (!Array.Exists(filesystems, unit => unit.IsDown) && mounts.StrangerIn(service) is { } stranger)
         {
             return new(TroubleKind.OtherDisk, $"this node {stranger}");
+        }
+
+        _started.UnionWith(parts.Where(part => !part.IsDown && !part.IsOnDemand).Select(part => part.Name));
+        if ((Array.Find(units, unit => unit.IsDown) ?? Array.Find(parts, part => IsLost(part, all)))
+            is { } down)
+        {
+            return new(TroubleKind.Down, $"{down.Name} is {down.ActiveState}");
         }
 
         return TroubleOfRestarts([.. units, .. parts], service) ??
@@ -81,6 +82,24 @@ internal sealed class HealthCheck(Systemctl systemd, ServiceMounts mounts, TimeP
                 new(TroubleKind.NoAddress, $"this node lacks the address {address}"),
             _ => null,
         };
+
+    // A service may have parts that never run on this host, as the NFS server has for Kerberos.
+    private bool IsLost(UnitFacts part, UnitFacts[] all) => (part.IsDown && _started.Contains(part.Name)) ||
+        (part.HasFailed && Array.Exists(
+            all, unit => unit.Type == ".target" && unit.Parts.Contains(part.Name, StringComparer.Ordinal)));
+
+    private async Task<string?> FindDeadAsync(string[] mountPoints, CancellationToken over)
+    {
+        Task<string?> probe = _probe ??= mounts.FindDeadAsync(mountPoints);
+        await AwaitProbeAsync(over);
+        if (!probe.IsCompleted)
+        {
+            return null;
+        }
+
+        _probe = null;
+        return await probe;
+    }
 
     private ServiceTrouble? TroubleOfRestarts(UnitFacts[] units, ServiceDefinition service)
     {
@@ -117,7 +136,7 @@ internal sealed class HealthCheck(Systemctl systemd, ServiceMounts mounts, TimeP
                 : $"nothing accepts a connection at {place}";
         }
 
-        return problem is null ? null : new(TroubleKind.NotServing, $"its check fails: {problem}");
+        return problem is null ? null : new(TroubleKind.CheckFails, $"its check fails: {problem}");
     }
 
     private async Task<string?> ProblemOfUnitAsync(string unit, CancellationToken over)

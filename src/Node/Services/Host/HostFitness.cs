@@ -13,6 +13,10 @@ internal sealed class HostFitness(
 
     private static readonly TimeSpan s_probeLimit = TimeSpan.FromSeconds(1);
 
+    // What the daemon starts after.
+    private static readonly string[] s_earlyTargets =
+        ["local-fs-pre.target", "local-fs.target", "cryptsetup.target", "sysinit.target", "basic.target"];
+
     // The directories that systemd reads after /run/systemd/system.
     private static readonly string[] s_weakerUnits =
         ["/run/systemd/system.attached/", Generated, "/usr/", "/lib/", "/run/systemd/generator.late/"];
@@ -46,7 +50,7 @@ internal sealed class HostFitness(
 
         return units.Skip(own.Length)
             .Select(unit => ProblemOf(unit, unit.Name == service.CheckUnit(), mayRun))
-            .OfType<string>().FirstOrDefault() ??
+            .OfType<string>().FirstOrDefault() ?? await FindStragglerAsync(units) ??
             (await Task.WhenAll(service.Addresses().Select(text => ProblemOfAsync(text, request, files))))
                 .OfType<string>().FirstOrDefault();
     }
@@ -59,17 +63,45 @@ internal sealed class HostFitness(
         _ when isCheck => unit.EndsAtOnce ? null
             : $"cannot use {unit.Name} as a check, because it needs Type=oneshot without RemainAfterExit",
         { EndsAtOnce: true } => $"cannot keep {unit.Name} active, because it lacks RemainAfterExit=yes",
-        { UnitFileState: "enabled" or "enabled-runtime" } =>
+        { IsEnabled: true } =>
             $"would start {unit.Name} at each boot, because that unit is enabled; disable it there",
 
         // No drop-in takes back that order, which would keep the daemon from stopping at a shutdown.
-        _ when unit.File.StartsWith(Generated, StringComparison.Ordinal) &&
-            unit.Before.Contains("local-fs.target", StringComparer.Ordinal) =>
-            $"would not shut down in order with {unit.Name}; add 'nofail' to its line in /etc/fstab there, " +
-            "and run 'systemctl daemon-reload'",
+        _ when (unit.Type == ".service" || unit.File.StartsWith(Generated, StringComparison.Ordinal)) &&
+            unit.Before.Intersect(s_earlyTargets, StringComparer.Ordinal).FirstOrDefault() is { } early =>
+            $"would not shut down in order, because {unit.Name} comes before {early}; if it is from " +
+            "/etc/fstab or /etc/crypttab, add 'nofail' there, and run 'systemctl daemon-reload'",
         { IsDown: false } when !mayRun => $"runs {unit.Name} without the volumes; stop that unit there",
         _ => null,
     };
+
+    // What a target, socket or timer starts but does not stop would go on running after a move.
+    private async Task<string?> FindStragglerAsync(UnitFacts[] units)
+    {
+        foreach (UnitFacts unit in units.Where(unit => unit.Type is ".target" or ".socket" or ".timer"))
+        {
+            string[] others =
+            [
+                .. unit.Starts.Where(name => Path.GetExtension(name) == ".service").Except(
+                    [.. unit.Parts, .. unit.Dependents, .. units.Select(one => one.Name)],
+                    StringComparer.Ordinal),
+            ];
+            if (others is [])
+            {
+                continue;
+            }
+
+            UnitFacts[] parts = await systemd.ShowWithPartsAsync(unit.Parts, default);
+            if (Array.Find(await systemd.ShowAsync(others, default), one =>
+                one is { LoadState: "loaded", IsLateService: true, EndsAtOnce: false, IsEnabled: false } &&
+                !Array.Exists(parts, part => part.Name == one.Name)) is { } straggler)
+            {
+                return $"would not stop {straggler.Name} with {unit.Name}; give it PartOf={unit.Name} there";
+            }
+        }
+
+        return null;
+    }
 
     private bool OverridesOurs(UnitFacts mount) =>
         mount.File != "" && mount.File != Path.Combine(settings.UnitDirectory, mount.Name) &&

@@ -29,7 +29,7 @@ internal interface IServiceManager
     /// <param name="isBlank">Whether the volume has never been written, and so may be formatted.</param>
     Task<string?> PrepareAsync(ServiceVolume part, bool isBlank);
 
-    /// <summary>Writes or replaces the units of a service that is not started; null removes them.</summary>
+    /// <summary>Writes or replaces the units of a service; null removes them.</summary>
     Task<string?> InstallAsync(string service, ServiceDefinition? definition);
 
     /// <summary>Starts what does not run yet, in order.</summary>
@@ -42,8 +42,8 @@ internal interface IServiceManager
     /// <summary>Stops it in order. It counts as started until that has succeeded.</summary>
     Task<string?> StopAsync(string service, CancellationToken over);
 
-    /// <summary>Kills the processes of the operator's units and of their parts, during a stop.</summary>
-    /// <returns>Names those that had not stopped; null for none.</returns>
+    /// <summary>Kills those of the operator's units and of their parts that hold up a stop.</summary>
+    /// <returns>Their names; null for none.</returns>
     Task<string?> KillAsync(string service);
 
     Task<ServiceTrouble?> CheckAsync(ServiceRecord service, CancellationToken over);

@@ -29,6 +29,9 @@ internal sealed class ServiceFiles(string runDirectory, string name)
     /// <summary>The definition from which the present units were written, if there are any.</summary>
     public KeptValue<ServiceDefinition> Installed => new(PathOf("json"), AdminJson.Line.ServiceDefinition);
 
+    /// <summary>That definition, or one without parts.</summary>
+    public ServiceDefinition Definition => Installed.Read() ?? new() { Volumes = [] };
+
     public LocalStart? Start =>
         ReadStarted()?.Split(' ') is [string placedAt, .. var attachments]
         ? new(ulong.Parse(placedAt, CultureInfo.InvariantCulture),
@@ -80,6 +83,11 @@ internal sealed class ServiceFiles(string runDirectory, string name)
     public void Forget()
     {
         Installed.Forget();
+        EndUnitLease();
+    }
+
+    public void EndUnitLease()
+    {
         if (File.Exists(UnitLease))
         {
             File.Delete(UnitLease);

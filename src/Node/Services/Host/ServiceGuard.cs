@@ -23,7 +23,8 @@ internal static class ServiceGuard
         using var signals = new SignalInbox(PosixSignal.SIGINT, PosixSignal.SIGTERM);
         (Task stop, TimeProvider time) = (signals.NextAsync(), TimeProvider.System);
         (ServiceFiles files, Systemctl systemd) = (new(runDirectory, name), new(time));
-        ServiceDefinition service = files.Installed.Read() ?? new() { Volumes = [] };
+        ServiceDefinition service = files.Definition;
+        string target = new ServiceUnits(name, service, runDirectory).Target;
         int missed = 0;
         TimeSpan pause = s_lookPause;
         while (true)
@@ -39,11 +40,17 @@ internal static class ServiceGuard
             pause = missed < Looks ? s_lookPause : StopEscalation.KillPause;
             if (missed == Looks)
             {
+                // Without this file, nobody can start the units again.
                 Output.Note($"the daemon is gone, so this host stops service {name}");
-                string target = new ServiceUnits(name, service, runDirectory).Target;
+                files.EndUnitLease();
+            }
+
+            if (missed >= Looks)
+            {
                 await TryAsync(systemd.AskAsync(["stop", "--no-block", "--", target]));
             }
-            else if (missed > Looks)
+
+            if (missed > Looks)
             {
                 await TryAsync(systemd.KillAsync([.. service.Units]));
             }

@@ -28,10 +28,10 @@ internal sealed class ServiceMounts(VolumeRunDirectory run, Systemctl programs, 
             $"instead of volume {volume.Volume}")
         .FirstOrDefault();
 
-    /// <summary>Which filesystem of a service can write no more. It waits while a volume does.</summary>
-    public async Task<string?> FindDeadAsync(ServiceDefinition service)
+    /// <summary>Which of some filesystems can write no more. It waits while a volume does.</summary>
+    public async Task<string?> FindDeadAsync(string[] mounts)
     {
-        foreach (string mount in service.Volumes.Where(IsInPlace).Select(one => one.Mount).OfType<string>())
+        foreach (string mount in mounts.Where(mount => MountAt(mount) is not null))
         {
             if (MountAt(mount) is { Options: ["rw", ..], FilesystemOptions: ["ro", ..] })
             {

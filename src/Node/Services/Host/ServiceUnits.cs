@@ -47,6 +47,7 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
             Conflicts=shutdown.target
             Before=shutdown.target
             AssertPathExists={Literal(Files.Started)}
+            AssertPathExists={Literal(Files.UnitLease)}
 
             """);
         foreach (ServiceVolume volume in Mounted)

@@ -21,14 +21,34 @@ internal sealed record UnitFacts(
     /// <summary>The units that start only after it.</summary>
     public string[] Before { get; init; } = [];
 
+    /// <summary>The units that it wants, requires or triggers.</summary>
+    public string[] Starts { get; init; } = [];
+
+    /// <summary>The units that cannot run without it.</summary>
+    public string[] Dependents { get; init; } = [];
+
+    /// <summary>Its mount point; empty if it is no mount.</summary>
+    public string Where { get; init; } = "";
+
+    /// <summary>Whether it has no process of its own, and stays active whatever its parts do.</summary>
+    public bool IsUmbrella { get; init; }
+
+    /// <summary>Whether a socket or a timer starts it when it is needed.</summary>
+    public bool IsOnDemand { get; init; }
+
     /// <summary>Whether it is a service that starts after the early boot, as the daemon does.</summary>
     public bool IsLateService { get; init; }
 
     public bool IsDown => ActiveState is "inactive" or "failed";
 
+    public bool IsStopping => ActiveState == "deactivating";
+
     public bool HasFailed => ActiveState == "failed";
 
-    public bool IsTarget => Name.EndsWith(".target", StringComparison.Ordinal);
+    /// <summary>The end of its name, such as ".target".</summary>
+    public string Type => Path.GetExtension(Name);
+
+    public bool IsEnabled => UnitFileState is "enabled" or "enabled-runtime";
 }
 
 /// <summary>Runs systemctl and the other programs that services need.</summary>
@@ -55,7 +75,8 @@ internal sealed class Systemctl(TimeProvider time)
     public async Task<UnitFacts[]> ShowAsync(string[] units, CancellationToken over)
     {
         const string Properties = "LoadState,ActiveState,SubState,UnitFileState,Type,RemainAfterExit," +
-            "NRestarts,FragmentPath,ConsistsOf,Before,DefaultDependencies";
+            "NRestarts,FragmentPath,ConsistsOf,Before,DefaultDependencies,Wants,Requires,Triggers," +
+            "TriggeredBy,BoundBy,RequiredBy,Where";
         string output = units.Length == 0 ? ""
             : await AskAsync(["show", $"--property={Properties}", "--", .. units], over);
         return
@@ -72,7 +93,12 @@ internal sealed class Systemctl(TimeProvider time)
                     Restarts = int.TryParse(Of("NRestarts"), out int restarts) ? restarts : 0,
                     File = Of("FragmentPath"),
                     Parts = NamesIn(Of("ConsistsOf")), Before = NamesIn(Of("Before")),
-                    IsLateService = Path.GetExtension(unit) == ".service" && Of("DefaultDependencies") == "yes",
+                    Starts = NamesIn($"{Of("Wants")} {Of("Requires")} {Of("Triggers")}"),
+                    Dependents = NamesIn($"{Of("BoundBy")} {Of("RequiredBy")}"),
+                    Where = Of("Where"), IsOnDemand = Of("TriggeredBy") != "",
+                    IsUmbrella = Path.GetExtension(unit) == ".target" || Of("Type") == "oneshot",
+                    IsLateService =
+                        Path.GetExtension(unit) == ".service" && Of("DefaultDependencies") == "yes",
                 };
             }),
         ];
@@ -102,12 +128,15 @@ internal sealed class Systemctl(TimeProvider time)
         return [.. all];
     }
 
-    /// <summary>Kills what has not stopped of some units and their parts, and returns its names.</summary>
+    /// <summary>Kills what holds up the stop of some units and their parts, and returns its names.</summary>
     /// <exception cref="CommandException">systemd does not answer.</exception>
     public async Task<string[]> KillAsync(string[] units)
     {
+        // The others wait for their turn, and may well stop in order.
+        UnitFacts[] all = await ShowWithPartsAsync(units, default);
+        bool isAnyStopping = Array.Exists(all, unit => unit.IsStopping);
         string[] left =
-            [.. (await ShowWithPartsAsync(units, default)).Where(one => !one.IsDown).Select(one => one.Name)];
+            [.. all.Where(unit => isAnyStopping ? unit.IsStopping : !unit.IsDown).Select(unit => unit.Name)];
         if (left is not [])
         {
             // This fails for a unit without processes, after it has killed the others.

@@ -51,7 +51,7 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
 
     public async Task<string?> KillAsync(string service)
     {
-        Task<string[]> killed = _systemd.KillAsync([.. InstalledOf(service).Units]);
+        Task<string[]> killed = _systemd.KillAsync([.. FilesOf(service).Definition.Units]);
         return await ExitCodes.ProblemOfAsync(killed) is null && await killed is [_, ..] units
             ? Phrase.And(units) : null;
     }
@@ -193,7 +193,7 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         }
 
         // Units that this host has not started, or may not start again, are left running.
-        ServiceDefinition definition = InstalledOf(service);
+        ServiceDefinition definition = FilesOf(service).Definition;
         if (StartOf(service) is null || settings.Permits.RefusalOf(definition) is not null)
         {
             return;
@@ -217,7 +217,7 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         // The target's stop ends all that requires it, also if the definition is lost. It ends last, also if
         // the stop of another unit has failed.
         _ = await ExitCodes.ProblemOfAsync(StopInTurnAsync(service, over));
-        ServiceDefinition definition = InstalledOf(service);
+        ServiceDefinition definition = FilesOf(service).Definition;
         ServiceUnits units = UnitsOf(service, definition);
         await _systemd.OrderAsync("stop", [units.Target], over);
         bool hasVolumes = files.Start!.HasVolumes;
@@ -239,9 +239,6 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
 
     private ServiceFiles FilesOf(string service) =>
         _files.GetOrAdd(service, static (name, run) => new(run, name), settings.Run);
-
-    private ServiceDefinition InstalledOf(string service) =>
-        FilesOf(service).Installed.Read() ?? new() { Volumes = [] };
 
     private (string Path, string Text)[] TextsOf(
         string service, ServiceDefinition? definition, string[] parts) => definition is null ? [] :
