@@ -57,9 +57,9 @@ internal static class NodeRpcs
     public static Rpc<PeerFilesystemRequest, Nothing> PrepareFilesystem { get; } =
         new("v1/services/filesystem", s_json.PeerFilesystemRequest, s_json.Nothing) { Limit = s_long * 4 };
 
-    /// <summary>Answers when no command on that node prepares the start of the service any more.</summary>
-    public static Rpc<PeerServiceName, Nothing> AwaitReservation { get; } =
-        new("v1/services/reservation", s_json.PeerServiceName, s_json.Nothing) { Limit = s_long * 4 };
+    /// <summary>Waits a little for a command on that node that has reserved the service.</summary>
+    public static Rpc<PeerServiceName, ReservationNews> AwaitReservation { get; } =
+        new("v1/services/reservation", s_json.PeerServiceName, s_json.ReservationNews) { Limit = s_long / 9 };
 
     /// <summary>For the metadata leader.</summary>
     public static Rpc<AuthorityChange, Nothing> ChangeAuthority { get; } =

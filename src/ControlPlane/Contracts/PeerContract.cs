@@ -439,6 +439,7 @@ internal sealed record LeaderHint(string? Leader);
 [JsonSerializable(typeof(LeaderHint))]
 [JsonSerializable(typeof(PeerServiceRequest))]
 [JsonSerializable(typeof(PeerServiceName))]
+[JsonSerializable(typeof(ReservationNews))]
 [JsonSerializable(typeof(ServiceFitness))]
 [JsonSerializable(typeof(PeerFilesystemRequest))]
 [JsonSerializable(typeof(Heartbeat))]

@@ -152,6 +152,9 @@ internal sealed record PeerServiceRequest(string Service, ServiceDefinition Defi
 /// <summary>A request that only names a service.</summary>
 internal sealed record PeerServiceName(string Service);
 
+/// <summary>Whether a command on a node still prepares the start of a service.</summary>
+internal sealed record ReservationNews(bool IsHeld);
+
 /// <summary>A node's answer to a <see cref="PeerServiceRequest"/>.</summary>
 /// <param name="Problem">Why it cannot, to follow its name; null if it can.</param>
 internal sealed record ServiceFitness(string? Problem = null);

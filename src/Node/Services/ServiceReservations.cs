@@ -12,12 +12,17 @@ namespace Ublk.Node.Services;
 /// </summary>
 internal sealed class ServiceReservations(ClusterAccess cluster)
 {
-    private static readonly TimeSpan s_pingPause = TimeSpan.FromSeconds(2);
+    // A command may take minutes. Its node answers sooner, so that the caller notices if that hangs.
+    private static readonly TimeSpan s_answerLimit = TimeSpan.FromSeconds(2);
 
     private readonly SerialQueue _starts = new();
 
-    public void Map(RpcRoutes routes) => routes.MapOrder(
-        NodeRpcs.AwaitReservation, request => _starts.RunAsync(request.Service, () => Task.CompletedTask));
+    public void Map(RpcRoutes routes) => routes.Map(NodeRpcs.AwaitReservation, async (request, ended) =>
+    {
+        Task over = _starts.RunAsync(request.Service, () => Task.CompletedTask);
+        await over.WaitAtMostAsync(s_answerLimit, cluster.Time, ended);
+        return new ReservationNews(IsHeld: !over.IsCompleted);
+    });
 
     /// <summary>Gives a service a host, or leaves it as it was.</summary>
     /// <param name="wanted">The name of the host; null to choose one.</param>
@@ -59,17 +64,14 @@ internal sealed class ServiceReservations(ClusterAccess cluster)
         return state;
     }
 
-    // A command may take minutes, so only a ping tells that its node hangs.
     private async Task AwaitAtAsync(uint node, string name, CancellationToken ended)
     {
-        Task over = ExitCodes.ProblemOfAsync(
-            cluster.AskAsync(node, NodeRpcs.AwaitReservation, new(name), CancellationToken.None));
+        Task<ReservationNews> asked;
         do
         {
-            await over.WaitAtMostAsync(s_pingPause, cluster.Time, ended);
+            asked = cluster.AskAsync(node, NodeRpcs.AwaitReservation, new(name), ended);
         }
-        while (!over.IsCompleted && await ExitCodes.ProblemOfAsync(
-            cluster.AskAsync(node, NodeRpcs.Ping, Nothing.Value, ended)) is null);
+        while (await ExitCodes.ProblemOfAsync(asked) is null && (await asked).IsHeld);
     }
 
     // Returns false if another command has come first.

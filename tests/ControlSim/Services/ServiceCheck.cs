@@ -77,8 +77,10 @@ internal sealed class ServiceCheck(World world) : Check
             }
         }
 
-        if (cluster.State.Services.FirstOrDefault(one => one.HostIn(cluster.State) is { } node &&
-            !one.Definition.Allows(cluster.State.Node(node)!)) is { } stray)
+        // A node that is replaced gives up its name before its services have left it.
+        if (cluster.State.Services.FirstOrDefault(one =>
+            cluster.State.Node(one.HostIn(cluster.State) ?? 0) is { } host && !one.Definition.Allows(host) &&
+            before.Service(one.Name)?.HostIn(before) != host.Id) is { } stray)
         {
             world.Fail("service on a forbidden host", $"{stray.Name} after {command}");
         }

@@ -9,7 +9,7 @@ public sealed class MovingInTests() : ServiceLab("operate/moving-in.md")
     [Fact]
     public async Task LvmAndDrbdMoveIn()
     {
-        await FormClusterAsync();
+        await FormClusterAsync("dpkg -i qublk_*.deb");
         await Alpha.DoAsync("qublk service permit /srv/pg");
         await MoveInAsync();
         await ADeadMountIsNotUsedAgainAsync();

@@ -48,14 +48,17 @@ public abstract class ServiceLab(params string[] pages) : IDisposable
         }
     }
 
-    protected async Task FormClusterAsync()
+    /// <param name="install">Installs the package. Its own scripts take minutes in an emulator.</param>
+    protected async Task FormClusterAsync(
+        string install = "dpkg-deb --fsys-tarfile qublk_*.deb | tar -xC / --keep-directory-symlink && " +
+            "modprobe ublk_drv && udevadm control --reload && systemctl enable qublk")
     {
         await Lab.PackageAsync("1.0.0");
         await Lab.BootAsync(
             ["alpha", "beta", "gamma"],
             "postgresql,nfs-kernel-server,lvm2,xfsprogs,nftables,iproute2,network-manager", slowClock: 2);
         await Task.WhenAll(Lab.Hosts.Select(host => host.DoAsync(
-            "export PAGER=cat; dpkg -i qublk_*.deb && " +
+            $"export PAGER=cat; {install} && " +
             $"sed -i '1a \"silence\": \"{Silence}\",' /etc/qublk/qublk.json && systemctl restart qublk")));
         await Alpha.DoAsync("qublk node init --address 192.0.2.1");
         string token = await Alpha.DoAsync("qublk token create --uses 2 2>&1 | grep ^qublk-join-");
