@@ -52,10 +52,10 @@ internal static partial class ClusterMachine
 
         if (state.Node(before?.HostIn(state) ?? 0) is { } host && !define.Definition.Allows(host))
         {
+            string both = string.Join(',', [host.Name, .. define.Definition.Hosts!]);
             return Change.Not(CommandStatus.Refused,
                 $"service {define.Service} is on node {host.Name}, which would not be among its hosts; " +
-                $"allow both first, and then move it: qublk service set {define.Service} --hosts " +
-                string.Join(',', [host.Name, .. define.Definition.Hosts!]));
+                $"allow both first, and then move it: qublk service set {define.Service} --hosts {both}");
         }
 
         if (before is null && state.Services.Count >= ServiceRules.MaxServices)

@@ -3,7 +3,6 @@ using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Explain;
 using Ublk.ControlPlane.Metadata;
 using Ublk.ControlPlane.Metadata.Nvme;
-using Ublk.Node.Services;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
 using Ublk.Replication.Store;

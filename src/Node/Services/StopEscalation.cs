@@ -1,4 +1,5 @@
 using Ublk.ControlPlane.Metadata;
+using static Ublk.Node.Services.Host.ServiceGuard;
 
 namespace Ublk.Node.Services;
 
@@ -12,9 +13,6 @@ internal enum StopStep
 /// <summary>Limits one stop of a service. A unit's own limit may be long: PostgreSQL's is an hour.</summary>
 internal sealed class StopEscalation(TimeSpan began)
 {
-    /// <summary>How long a unit gets that cannot write any more, and the time between two kills.</summary>
-    public static readonly TimeSpan KillPause = TimeSpan.FromSeconds(20);
-
     // An unmount may have much to write. This is the time that systemd gives it.
     private static readonly TimeSpan s_unmountLimit = TimeSpan.FromSeconds(90);
 

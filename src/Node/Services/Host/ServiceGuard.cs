@@ -16,6 +16,9 @@ internal static class ServiceGuard
     // If the whole host has paused, the daemon gets the time to renew the lease.
     private const int Looks = 3;
 
+    /// <summary>How long a unit gets that cannot write any more, and the time between two kills.</summary>
+    public static readonly TimeSpan KillPause = TimeSpan.FromSeconds(20);
+
     private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(500);
 
     public static async Task<int> RunAsync(string name, string runDirectory)
@@ -37,7 +40,7 @@ internal static class ServiceGuard
 
             // This unit stops after the operator's, so it still runs if one of them hangs.
             missed = ServiceFiles.LeaseIn(files.UnitLease) > TimeSpan.Zero ? 0 : missed + 1;
-            pause = missed < Looks ? s_lookPause : StopEscalation.KillPause;
+            pause = missed < Looks ? s_lookPause : KillPause;
             if (missed == Looks)
             {
                 // Without this file, nobody can start the units again.

@@ -1,8 +1,7 @@
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Node.Operations;
 
-namespace Ublk.Node.Services;
+namespace Ublk.Node.Operations;
 
 /// <summary>What the records and the reports say about services.</summary>
 internal static class ServiceViews

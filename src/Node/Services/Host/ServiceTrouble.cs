@@ -1,4 +1,4 @@
-namespace Ublk.Node.Services;
+namespace Ublk.Node.Services.Host;
 
 internal enum TroubleKind
 {
