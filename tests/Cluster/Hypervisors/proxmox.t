@@ -415,6 +415,7 @@ subtest 'a container' => sub {
     my $write = sub { ProxmoxTasks::run("echo $_[0] >$root/file") };
     on('alpha');
     my $own = $storage->pct_create(800, 16 << 10);
+    $ProxmoxStandIn::guests{800}->{rootfs} = "fast:$own,size=16M";
     $storage->pct_mount($own, $root);
     $write->('first');
     $storage->pct_snapshot($own, $root, $_) for qw(one vzdump);
