@@ -162,7 +162,7 @@ public sealed class UsableServiceTests
             "ExecStartPre=sh -c 'trap \"\" TERM; sleep 1d'\nTimeoutSec=infinity");
         (await alpha.TypeAsync("service move web beta --no-wait")).Done();
         await alpha.UntilPrintedAsync("events --since 1h", "so app.service was killed");
-        await Wait.UntilAsync(() => File.Exists(saved), () => "db does not stop in order");
+        await Wait.UntilAsync(() => File.Exists(saved));
         Assert.Equal(alpha.Name, await cluster.RunningElsewhereAsync(beta));
         await beta.UntilPrintedAsync("events --since 1h", "it has not started within 5 s");
         Assert.Equal("failed", (await cluster[beta].AskAsync("is-active", "app")).Output.Trim());
