@@ -34,13 +34,16 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
 
     private IEnumerable<ServiceVolume> Mounted => service.Volumes.Where(one => one.Mount is not null);
 
+    private string Header => $"# The daemon writes this file for service {name}.\n[Unit]\n";
+
     private ServiceFiles Files => new(runDirectory, name);
 
     /// <summary>The text of each file, by its path in a directory of units.</summary>
-    public IEnumerable<(string Path, string Text)> All()
+    public IEnumerable<(string Path, string Text)> All() => [.. TargetAndMounts(), .. Helpers(), .. DropIns()];
+
+    private IEnumerable<(string Path, string Text)> TargetAndMounts()
     {
-        string header = $"# The daemon writes this file for service {name}.\n[Unit]\n";
-        yield return (Target, header + $"""
+        yield return (Target, Header + $"""
             Description=qublk: service {name} on this host, with {string.Join(' ', service.Volumes)}
             {Needs(AfterDaemon)}
             DefaultDependencies=no
@@ -53,7 +56,7 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
         foreach (ServiceVolume volume in Mounted)
         {
             string device = new DeviceRecords(runDirectory).LinkOf(volume.Volume);
-            yield return (CheckOf(volume), header + $"""
+            yield return (CheckOf(volume), Header + $"""
                 Description=qublk: filesystem check of volume {volume.Volume}
                 {Needs(Target)}
                 [Service]
@@ -69,7 +72,7 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
             // uses through a device that is gone.
             string?[] options =
                 [service.MountOptions, HasXfs(volume.Volume) ? "nouuid" : null, "nosuid,nodev"];
-            yield return (ServiceRules.MountUnitOf(volume.Mount!), header + $"""
+            yield return (ServiceRules.MountUnitOf(volume.Mount!), Header + $"""
                 {Needs(Target, CheckOf(volume))}
                 DefaultDependencies=no
                 Conflicts=umount.target
@@ -81,10 +84,13 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
 
                 """);
         }
+    }
 
+    private IEnumerable<(string Path, string Text)> Helpers()
+    {
         foreach (string unit in Address)
         {
-            yield return (unit, header + $"""
+            yield return (unit, Header + $"""
                 Description=qublk: address {string.Join(' ', service.Addresses())} of service {name}
                 {Needs(Target)}
                 [Service]
@@ -98,7 +104,7 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
 
         foreach (string unit in Guard)
         {
-            yield return (unit, header + $"""
+            yield return (unit, Header + $"""
                 Description=qublk: stops service {name} if the daemon is gone
                 {Needs(Target)}{After([.. Mounts, .. Address])}
                 Before={string.Join(' ', Parts)}
@@ -107,12 +113,15 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
 
                 """);
         }
+    }
 
+    private IEnumerable<(string Path, string Text)> DropIns()
+    {
         string[] earlier = Guard;
         foreach (string unit in service.Units)
         {
             yield return ($"{unit}.d/qublk-service.conf",
-                $"{header}{Needs([Target, .. Mounts])}{After(earlier)}\n{LateOrderOf(unit)}");
+                $"{Header}{Needs([Target, .. Mounts])}{After(earlier)}\n{LateOrderOf(unit)}");
             earlier = [unit];
         }
     }
