@@ -39,7 +39,8 @@ internal sealed class ServiceUnits(string name, ServiceDefinition service, strin
     private ServiceFiles Files => new(runDirectory, name);
 
     /// <summary>The text of each file, by its path in a directory of units.</summary>
-    public IEnumerable<(string Path, string Text)> All() => [.. TargetAndMounts(), .. Helpers(), .. DropIns()];
+    public IEnumerable<(string Path, string Text)> All() =>
+        [.. TargetAndMounts(), .. Helpers(), .. DropIns()];
 
     private IEnumerable<(string Path, string Text)> TargetAndMounts()
     {
