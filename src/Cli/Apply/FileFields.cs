@@ -115,6 +115,10 @@ internal sealed class FileFields
         key, "bytes, or a number with K, M, G or T, such as 512M or 1.5G",
         text => Sizes.TryParse(text, out long bytes) ? bytes : null);
 
+    public long? Seconds(string key) => Parsed<long>(
+        key, "a duration such as 5m", text => Durations.TryParse(text, out long seconds) ? seconds : null,
+        ambiguityOf: Durations.AmbiguityOf);
+
     public bool? Truth(string key) => Parsed(key, "true or false", Spelling.TruthOf);
 
     public T? Word<T>(string key) where T : struct, Enum => Parsed(

@@ -1,6 +1,5 @@
 using System.Text.Json.Nodes;
 using Ublk.Cli.Service;
-using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Key = Ublk.Cli.Apply.VolumeKeys;
@@ -60,9 +59,6 @@ internal static class ServiceFields
         string name = fields.Name(Key.Name) ?? "";
         bool isAbsent = fields.Word<EntryState>(Key.State) == EntryState.Absent;
         string[] addresses = fields.Texts(Key.Address), mountOptions = fields.Texts(Key.MountOptions);
-        long? Seconds(string key) => fields.Parsed<long>(
-            key, "a duration such as 5m", text => Durations.TryParse(text, out long seconds) ? seconds : null,
-            ambiguityOf: Durations.AmbiguityOf);
         var service = new ServiceDefinition
         {
             Volumes = [.. fields.Texts(Key.Volumes).Select(ServiceOptions.VolumeOf)],
@@ -70,7 +66,7 @@ internal static class ServiceFields
             MountOptions = mountOptions is [] ? null : string.Join(',', mountOptions),
             Address = addresses.FirstOrDefault(), OtherAddresses = [.. addresses.Skip(1)],
             Check = fields.Text(Key.Check), Hosts = fields.Texts(Key.Hosts),
-            StartSeconds = Seconds(Key.StartTimeout), StopSeconds = Seconds(Key.StopTimeout),
+            StartSeconds = fields.Seconds(Key.StartTimeout), StopSeconds = fields.Seconds(Key.StopTimeout),
             MaxRestarts = fields.Number(Key.MaxRestarts, ServiceRules.MostRestarts, least: 0),
         };
         fields.Refuse(Key.Name,

@@ -41,9 +41,7 @@ internal static class StandbyFields
             Replicas = volume.Replicas ?? 0,
             Class = volume.Settings.Class is "" ? null : volume.Settings.Class,
             Access = fields.Text(StandbyOptions.From),
-            EverySeconds = fields.Parsed<long>(StandbyOptions.Every, "a duration such as 1m",
-                text => Durations.TryParse(text, out long seconds) ? seconds : null,
-                ambiguityOf: Durations.AmbiguityOf),
+            EverySeconds = fields.Seconds(StandbyOptions.Every),
             Keep = Count(StandbyOptions.Keep), KeepHourly = Count(StandbyOptions.KeepHourly),
             LimitBytesPerSecond = fields.Parsed(
                 StandbyOptions.Limit, "a size such as 10M, or none", StandbyOptions.LimitOf,

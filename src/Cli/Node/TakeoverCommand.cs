@@ -51,7 +51,8 @@ internal static class TakeoverCommand
 
             session.Confirm(
                 $"these volumes will be taken from node {node}; if it is only cut off, their users there " +
-                "get errors", "node", node);
+                $"get errors{(view.Services is [] ? "" : ", and the units of a paused service may run on")}",
+                "node", node);
             view = await AskAsync(request);
         }
 

@@ -19,7 +19,8 @@ internal static class ServiceTables
         output.Table(titles, services.Select(one => new[]
         {
             one.Name, ValueWords.Of(one.State), one.Node ?? "-",
-            $"{one.Spares.Count(spare => spare.Problem is null)}", one.Address ?? "-",
+            $"{one.Spares.Count(spare => spare.Problem is null)}",
+            string.Join(' ', one.Addresses().DefaultIfEmpty("-")),
             string.Join(' ', one.Volumes.Select(volume => volume.Volume)),
         }));
         foreach (Finding finding in services.SelectMany(ServiceCauses.Of).Where(IsProblem))

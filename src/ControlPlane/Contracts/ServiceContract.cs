@@ -163,4 +163,5 @@ internal sealed record ServiceFitness(string? Problem = null);
 /// <param name="BlankId">
 /// The volume's ID if it was blank before the sender attached it, and so may be formatted; null otherwise.
 /// </param>
-internal sealed record PeerFilesystemRequest(ServiceVolume Volume, string? BlankId);
+/// <param name="Options">The service's mount options.</param>
+internal sealed record PeerFilesystemRequest(ServiceVolume Volume, string? BlankId, string? Options = null);

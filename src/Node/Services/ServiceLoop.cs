@@ -80,7 +80,7 @@ internal sealed class ServiceLoop(ClusterAccess cluster)
             (await cluster.Metadata.ReadAsync()).Volume(volume) is
                 { Epoch: ClusterRules.EpochsAtOnce, Attachment.Service: null, Sharing: null } &&
             cluster.Node.FindServed(volume) is { IsForService: true } served && served.Id == request.BlankId;
-        return await Manager.PrepareAsync(request.Volume, isBlank);
+        return await Manager.PrepareAsync(request.Volume, request.Options, isBlank);
     }
 
     private async Task FollowAsync(string name, CancellationToken ending)

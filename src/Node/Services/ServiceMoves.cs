@@ -53,6 +53,11 @@ internal sealed class ServiceMoves(ClusterAccess cluster)
                     .DefaultIfEmpty(ServiceCauses.WhyAlone(view))));
         }
 
+        if (!request.IsForced)
+        {
+            await RequireDaemonIfPausedAsync(name, "move", ended);
+        }
+
         await DepartAsync(
             name, new() { Node = to?.Id, IsForced = request.IsForced },
             now => now is not null && (to is null ? now != host : now == to.Id), ended);
@@ -62,8 +67,37 @@ internal sealed class ServiceMoves(ClusterAccess cluster)
     public Task TakeOverAsync(string name, uint from, uint to, CancellationToken ended) =>
         DepartAsync(name, new() { Node = to }, host => host != from, ended);
 
-    public Task StopAsync(string name, bool isForced, CancellationToken ended) =>
-        DepartAsync(name, new() { Stops = true, IsForced = isForced }, host => host is null, ended);
+    public async Task StopAsync(string name, bool isForced, CancellationToken ended)
+    {
+        if (!isForced)
+        {
+            await RequireDaemonIfPausedAsync(name, "stop", ended);
+        }
+
+        await DepartAsync(name, new() { Stops = true, IsForced = isForced }, host => host is null, ended);
+    }
+
+    /// <summary>Paused units outlast their daemon, so they might run beside the next host's.</summary>
+    /// <param name="verb">The command that goes on by force.</param>
+    public async Task RequireDaemonIfPausedAsync(string name, string verb, CancellationToken ended)
+    {
+        ClusterState state = await cluster.Metadata.ReadAsync(ended);
+        if (ServiceIn(state, name) is not { IsPaused: true, Definition.Units: [_, ..] } service ||
+            state.Node(service.HostIn(state) ?? 0) is not { IsMember: true } host)
+        {
+            return;
+        }
+
+        ObservedCluster observed = await cluster.ObserveAsync(
+            state, cluster.Metadata.Leader, node => node.Id == host.Id, QueryTimeout.Long, ended);
+        if (observed.ReportOf(host.Id) is null)
+        {
+            throw CommandException.Unchanged(
+                $"service {name} is paused, and node {host.Name} does not answer, so its units may still " +
+                "run there",
+                $"start the daemon there; or, if they have stopped: qublk service {verb} {name} --force");
+        }
+    }
 
     private async Task DepartAsync(
         string name, ServiceDeparture departure, Func<uint?, bool> isReached, CancellationToken ended)

@@ -21,8 +21,8 @@ internal sealed class ServiceOperations(ClusterAccess cluster, ServiceReservatio
             Endpoint<T, ServiceView> endpoint, Func<string, T, CancellationToken, Task> change) =>
             routes.Map(endpoint, (call, request) =>
                 ViewAsync(NameOf(call), change(NameOf(call), request, call.Ended), call.Ended));
-        void MapPause(Endpoint<Nothing, ServiceView> endpoint, bool isPaused) => routes.Map(
-            endpoint, call => ViewAsync(NameOf(call), PauseAsync(NameOf(call), isPaused), call.Ended));
+        void MapPause(Endpoint<Nothing, ServiceView> endpoint, bool isPaused) => routes.Map(endpoint, call =>
+            ViewAsync(NameOf(call), PauseAsync(NameOf(call), isPaused, call.Ended), call.Ended));
 
         routes.Map(ServiceApi.Services, async call => (await cluster.LookAsync(call.Ended)).Services);
         routes.Map(ServiceApi.Service, call => ViewAsync(NameOf(call), Task.CompletedTask, call.Ended));
@@ -101,11 +101,19 @@ internal sealed class ServiceOperations(ClusterAccess cluster, ServiceReservatio
             default);
     }
 
-    private Task PauseAsync(string name, bool isPaused) => cluster.UpdateAsync(
-        state => Task.FromResult<ClusterCommand?>(
-            ServiceIn(state, name) is var service && service.IsPaused == isPaused
-            ? null : new ChangeService(name, service.Version) { IsPaused = isPaused }),
-        default);
+    private async Task PauseAsync(string name, bool isPaused, CancellationToken ended)
+    {
+        if (!isPaused)
+        {
+            await _moves.RequireDaemonIfPausedAsync(name, "move", ended);
+        }
+
+        await cluster.UpdateAsync(
+            state => Task.FromResult<ClusterCommand?>(
+                ServiceIn(state, name) is var service && service.IsPaused == isPaused
+                ? null : new ChangeService(name, service.Version) { IsPaused = isPaused }),
+            default);
+    }
 
     private async Task DeleteAsync(string name, CancellationToken ended)
     {

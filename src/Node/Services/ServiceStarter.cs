@@ -69,7 +69,8 @@ internal sealed class ServiceStarter(ClusterAccess cluster, string name, Service
                 {
                     string? blankId = attached.Contains(volume) && IsBlank(volume) ? volume.Id : null;
                     _ = await cluster.AskAsync(
-                        host.Id, NodeRpcs.PrepareFilesystem, new(part, blankId), CancellationToken.None);
+                        host.Id, NodeRpcs.PrepareFilesystem, new(part, blankId, service.MountOptions),
+                        CancellationToken.None);
                 }
             }
 

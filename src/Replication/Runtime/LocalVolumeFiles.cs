@@ -262,11 +262,14 @@ public sealed class LocalVolumeFiles : IDisposable
     private Exception?[] OpenClosed()
     {
         var failures = new Exception?[_files.Length];
-        Parallel.For(0, _files.Length, place =>
+        void ForEachClosed(Action<int> step) => Parallel.For(0, _files.Length, place =>
         {
             try
             {
-                _files[place] ??= OpenOne(Options.Images[place]);
+                if (_files[place] is null && failures[place] is null)
+                {
+                    step(place);
+                }
             }
             catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
             {
@@ -275,14 +278,32 @@ public sealed class LocalVolumeFiles : IDisposable
 
             _problems[place] = failures[place]?.Message;
         });
+
+        var found = new ReplicaIdentity?[_files.Length];
+        ForEachClosed(at => found[at] = ReplicaStore.TryReadSuperblock(Options.Images[at])?.Identity);
+        RefuseTwins(found);
+        ForEachClosed(at => _files[at] = OpenOne(Options.Images[at], found[at]));
         return failures;
     }
 
-    // Both would keep their state in one live page.
-    private void RefuseCopyOfServed(string image)
+    // They share a live page, so chance would decide which of them opens, and the older one might.
+    private void RefuseTwins(ReplicaIdentity?[] found)
     {
-        if (ReplicaStore.TryReadSuperblock(image) is { } superblock &&
-            ReplicaLiveFile.IsInUse(Options.LiveDirectory, superblock.Identity.Incarnation))
+        for (int place = 0; place < found.Length; place++)
+        {
+            if (found[place] is { } identity && Array.IndexOf(found, identity) is var first && first < place)
+            {
+                throw new ReplicaStoreException(ReplicaStoreError.WrongReplica,
+                    $"{Options.Images[first]} and {Options.Images[place]} are both replica " +
+                    $"{identity.Replica}, so one is a copy or a link; name each replica once");
+            }
+        }
+    }
+
+    // Both would keep their state in one live page.
+    private void RefuseCopyOfServed(string image, ReplicaIdentity? identity)
+    {
+        if (identity is { Incarnation: var own } && ReplicaLiveFile.IsInUse(Options.LiveDirectory, own))
         {
             // If this very image is being served, its lock says so.
             BlockImage.Open(image, readOnly: true, DirectMode.Off).Dispose();
@@ -292,9 +313,9 @@ public sealed class LocalVolumeFiles : IDisposable
         }
     }
 
-    private ReplicaFiles OpenOne(string image)
+    private ReplicaFiles OpenOne(string image, ReplicaIdentity? identity)
     {
-        RefuseCopyOfServed(image);
+        RefuseCopyOfServed(image, identity);
         ReplicaFiles files = ReplicaFiles.Open(image, Options.Direct, Options.LiveDirectory);
         if (OlderReplica.RefusalOf(files) is { } refusal)
         {

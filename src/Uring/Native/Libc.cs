@@ -12,6 +12,8 @@ internal static unsafe partial class Libc
     private const long SysIoUringSetup = 425;
     private const long SysIoUringEnter = 426;
     private const long SysIoUringRegister = 427;
+    private const long SysFsOpen = 430;
+    private const long SysFsConfig = 431;
     private const long SysPidfdOpen = 434;
 
     public const int ReadOnly = 0;
@@ -241,6 +243,12 @@ internal static unsafe partial class Libc
 
     public static int SendSignal(int fd, int signal) =>
         (int)Checked(SystemCall(SysPidfdSendSignal, fd, signal, 0, 0, 0, 0));
+
+    public static int OpenFilesystem(byte* type, uint flags) =>
+        (int)Checked(SystemCall(SysFsOpen, (long)type, flags, 0, 0, 0, 0));
+
+    public static int ConfigureFilesystem(int fd, uint command, byte* key, byte* value) =>
+        (int)Checked(SystemCall(SysFsConfig, fd, command, (long)key, (long)value, 0, 0));
 
     /// <summary>fallocate(2), retried if a signal interrupts it; 0 or −errno.</summary>
     public static int Fallocate(int fd, int mode, long offset, long length)

@@ -66,7 +66,7 @@ internal sealed class ModelServices(Host host) : IServiceManager
     public Task<string?> UnfitnessAsync(PeerServiceRequest request) =>
         Task.FromResult(LacksUnit || !host.HasDevices ? "lacks the unit or the driver" : null);
 
-    public async Task<string?> PrepareAsync(ServiceVolume part, bool isBlank)
+    public async Task<string?> PrepareAsync(ServiceVolume part, string? options, bool isBlank)
     {
         if (WhileProbing is not null && await WhileProbing() is { } problem)
         {

@@ -18,7 +18,9 @@ internal sealed class HealthCheck(Systemctl systemd, ServiceMounts mounts, TimeP
 
     // The parts that it has seen running.
     private readonly HashSet<string> _started = new(StringComparer.Ordinal);
-    private Task<string?>? _probe;
+
+    /// <summary>The last look at the mounts. Until that ends, its child keeps them busy.</summary>
+    public Task<string?>? Probe { get; private set; }
 
     /// <param name="running">The units that must be active.</param>
     public async Task<ServiceTrouble?> RunAsync(
@@ -58,10 +60,6 @@ internal sealed class HealthCheck(Systemctl systemd, ServiceMounts mounts, TimeP
             await TroubleOfCheckAsync(service, over) ?? TroubleOfChanges([.. units, .. parts]);
     }
 
-    /// <summary>Waits a little for the child that looks at the mounts, and so keeps them busy.</summary>
-    public async Task AwaitProbeAsync(CancellationToken over) =>
-        await (_probe ?? Task.CompletedTask).WaitAtMostAsync(s_probeLimit, time, over);
-
     private static ServiceTrouble? TroubleOfChanges(UnitFacts[] units)
     {
         if (Array.Find(units, unit => unit.AwaitsRestart) is { } ended)
@@ -90,14 +88,14 @@ internal sealed class HealthCheck(Systemctl systemd, ServiceMounts mounts, TimeP
 
     private async Task<string?> FindDeadAsync(string[] mountPoints, CancellationToken over)
     {
-        Task<string?> probe = _probe ??= mounts.FindDeadAsync(mountPoints);
-        await AwaitProbeAsync(over);
+        Task<string?> probe = Probe ??= mounts.FindDeadAsync(mountPoints);
+        await probe.WaitAtMostAsync(s_probeLimit, time, over);
         if (!probe.IsCompleted)
         {
             return null;
         }
 
-        _probe = null;
+        Probe = null;
         return await probe;
     }
 

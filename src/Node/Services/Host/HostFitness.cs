@@ -25,8 +25,10 @@ internal sealed class HostFitness(
     public async Task<string?> FindProblemAsync(PeerServiceRequest request, ServiceFiles files)
     {
         ServiceDefinition service = request.Definition;
-        if ((settings.Permits.RefusalOf(service) ??
-            service.Volumes.Select(mounts.UnfitnessOf).OfType<string>().FirstOrDefault()) is { } problem)
+        IEnumerable<string?> ofMounts =
+            service.Volumes.Select(volume => mounts.UnfitnessOf(volume, service.MountOptions));
+        if (ofMounts.Prepend(settings.Permits.RefusalOf(service)).OfType<string>().FirstOrDefault()
+            is { } problem)
         {
             return problem;
         }

@@ -26,8 +26,9 @@ internal interface IServiceManager
     Task<string?> UnfitnessAsync(PeerServiceRequest request);
 
     /// <summary>Makes sure that an attached volume has a filesystem, and is mounted nowhere else.</summary>
+    /// <param name="options">The mount options that the filesystem must take.</param>
     /// <param name="isBlank">Whether the volume has never been written, and so may be formatted.</param>
-    Task<string?> PrepareAsync(ServiceVolume part, bool isBlank);
+    Task<string?> PrepareAsync(ServiceVolume part, string? options, bool isBlank);
 
     /// <summary>Writes or replaces the units of a service; null removes them.</summary>
     Task<string?> InstallAsync(string service, ServiceDefinition? definition);

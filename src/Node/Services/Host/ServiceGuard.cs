@@ -29,10 +29,9 @@ internal static class ServiceGuard
         ServiceDefinition service = files.Definition;
         string target = new ServiceUnits(name, service, runDirectory).Target;
         int missed = 0;
-        TimeSpan pause = s_lookPause;
         while (true)
         {
-            await stop.WaitAtMostAsync(pause, time);
+            await stop.WaitAtMostAsync(missed < Looks ? s_lookPause : KillPause, time);
             if (stop.IsCompleted)
             {
                 return (int)ExitCode.Success;
@@ -40,7 +39,6 @@ internal static class ServiceGuard
 
             // This unit stops after the operator's, so it still runs if one of them hangs.
             missed = ServiceFiles.LeaseIn(files.UnitLease) > TimeSpan.Zero ? 0 : missed + 1;
-            pause = missed < Looks ? s_lookPause : KillPause;
             if (missed == Looks)
             {
                 // Without this file, nobody can start the units again.

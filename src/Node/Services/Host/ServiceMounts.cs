@@ -4,6 +4,7 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Frontend.Ublk;
 using Ublk.Node.Volumes;
 using Ublk.Uring;
+using Ublk.Uring.Native;
 
 namespace Ublk.Node.Services.Host;
 
@@ -52,20 +53,20 @@ internal sealed class ServiceMounts(VolumeRunDirectory run, Systemctl programs, 
     }
 
     public async Task<bool> HasXfsAsync(string volume, CancellationToken over) =>
-        run.LinkedDeviceOf(volume) is { } device &&
-        (await ProbeAsync(device, over)).Output.Split('\n').Contains("TYPE=xfs", StringComparer.Ordinal);
+        run.LinkedDeviceOf(volume) is { } device && TypeIn(await ProbeAsync(device, over)) == "xfs";
 
     /// <summary>Why a volume could not be mounted on this host, to follow the node's name.</summary>
-    public string? UnfitnessOf(ServiceVolume volume)
+    public string? UnfitnessOf(ServiceVolume volume, string? options)
     {
-        if (volume.Mount is not { } mount || IsInPlace(volume))
+        if (volume.Mount is not { } mount)
         {
             return null;
         }
 
-        if (MountAt(mount) is { } other)
+        if (MountAt(mount) is { } now)
         {
-            return $"has {other.Source} mounted at {mount}";
+            return IsInPlace(volume) ? RefusalOf(options, volume.Volume, now.Type)
+                : $"has {now.Source} mounted at {mount}";
         }
 
         // From the root down, and not into another mount below which the path may go on.
@@ -83,7 +84,7 @@ internal sealed class ServiceMounts(VolumeRunDirectory run, Systemctl programs, 
     }
 
     /// <inheritdoc cref="IServiceManager.PrepareAsync"/>
-    public async Task<string?> PrepareAsync(ServiceVolume part, bool isBlank)
+    public async Task<string?> PrepareAsync(ServiceVolume part, string? options, bool isBlank)
     {
         (string volume, string? mount) = part;
         if (run.LinkedDeviceOf(volume) is not { } device)
@@ -100,7 +101,13 @@ internal sealed class ServiceMounts(VolumeRunDirectory run, Systemctl programs, 
         const int NothingFound = 2;
         ChildResult probe = await ProbeAsync(device, CancellationToken.None);
         string[] found = probe.Output.Split('\n');
-        if (probe.ExitCode == NothingFound && probe.Error == "" && isBlank)
+        bool isToFormat = probe.ExitCode == NothingFound && probe.Error == "" && isBlank;
+        if (RefusalOf(options, volume, isToFormat ? "ext4" : TypeIn(probe)) is { } refusal)
+        {
+            return $"the kernel {refusal}";
+        }
+
+        if (isToFormat)
         {
             ChildResult made = await programs.RunAsync(
                 ["mkfs.ext4", "-q", "-E", "nodiscard", device], NodeRpcs.PrepareFilesystem.Limit);
@@ -155,6 +162,13 @@ internal sealed class ServiceMounts(VolumeRunDirectory run, Systemctl programs, 
 
     private Task<ChildResult> ProbeAsync(string device, CancellationToken over) =>
         programs.RunAsync(["blkid", "--probe", "--output", "export", device], Systemctl.Limit, over);
+
+    private static string? TypeIn(ChildResult probe) => probe.Output.Split('\n')
+        .FirstOrDefault(line => line.StartsWith("TYPE=", StringComparison.Ordinal))?["TYPE=".Length..];
+
+    private static string? RefusalOf(string? options, string volume, string? type) => type is not null &&
+        options?.Split(',').FirstOrDefault(option => FilesystemOptions.IsRefused(type, option)) is { } wrong
+            ? $"cannot mount the {type} of volume {volume} with the option '{wrong}'" : null;
 
     private static MountInfo? MountAt(string path) =>
         MountInfo.All().LastOrDefault(one => one.Target == path);

@@ -35,7 +35,8 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
         new HostFitness(settings, hasDevices, _systemd, Mounts, time)
             .FindProblemAsync(request, FilesOf(request.Service)));
 
-    public Task<string?> PrepareAsync(ServiceVolume part, bool isBlank) => Mounts.PrepareAsync(part, isBlank);
+    public Task<string?> PrepareAsync(ServiceVolume part, string? options, bool isBlank) =>
+        Mounts.PrepareAsync(part, options, isBlank);
 
     public Task<string?> InstallAsync(string service, ServiceDefinition? definition) =>
         ProblemOfAsync(WriteUnitsAsync(service, definition));
@@ -187,10 +188,7 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
     // A unit's stop does not wait for its parts, and nothing orders those among the other units.
     private async Task StopInTurnAsync(string service, CancellationToken over)
     {
-        if (_checks.TryRemove(service, out HealthCheck? check))
-        {
-            await check.AwaitProbeAsync(over);
-        }
+        _ = _checks.TryRemove(service, out _);
 
         // Units that this host has not started, or may not start again, are left running.
         ServiceDefinition definition = FilesOf(service).Definition;
@@ -216,7 +214,9 @@ internal sealed class SystemdManager(ServiceSettings settings, bool hasDevices, 
 
         // The target's stop ends all that requires it, also if the definition is lost. It ends last, also if
         // the stop of another unit has failed.
+        Task probe = _checks.GetValueOrDefault(service)?.Probe ?? Task.CompletedTask;
         _ = await ExitCodes.ProblemOfAsync(StopInTurnAsync(service, over));
+        await probe.WaitAsync(over);
         ServiceDefinition definition = FilesOf(service).Definition;
         ServiceUnits units = UnitsOf(service, definition);
         await _systemd.OrderAsync("stop", [units.Target], over);

@@ -36,7 +36,7 @@ public sealed class LocalVolumeFilesTests
     }
 
     [Fact]
-    public void OneNumberTwiceIsRefused()
+    public void ACopyBesideItsReplicaIsRefusedBeforeEitherOpens()
     {
         using var volume = new LocalVolume();
         File.Copy(volume.Images[0], volume.Images[1], overwrite: true);
@@ -44,7 +44,18 @@ public sealed class LocalVolumeFilesTests
             ReplicaFormat.MetadataPath(volume.Images[1]), overwrite: true);
         var refused = Assert.Throws<ReplicaStoreException>(() => LocalVolumeFiles.Open(volume.Options));
         Assert.Equal(ReplicaStoreError.WrongReplica, refused.Error);
-        Assert.Contains("both replica 1", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("both replica 1, so one is a copy", refused.Message, StringComparison.Ordinal);
+        Assert.False(Directory.Exists(volume.LiveDirectory));
+    }
+
+    [Fact]
+    public void OneNumberTwiceIsRefused()
+    {
+        using LocalVolume volume = new(), other = new();
+        var refused = Assert.Throws<ReplicaStoreException>(() => LocalVolumeFiles.Open(
+            volume.Options with { Images = [volume.Images[0], other.Images[0], volume.Images[2]] }));
+        Assert.Equal(ReplicaStoreError.WrongReplica, refused.Error);
+        Assert.Contains("both replica 1; format one", refused.Message, StringComparison.Ordinal);
     }
 
     [Fact]
