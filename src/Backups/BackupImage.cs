@@ -8,6 +8,7 @@ internal sealed class BackupImage : IFrozenImage
     private readonly BackupRepository _repository;
     private readonly BackupReader _reader;
     private RepositoryLock? _held;
+    private bool _ownsRepository;
 
     private BackupImage(BackupRepository repository, RepositoryLock held, Manifest manifest) =>
         (_repository, _held, Manifest, _reader) = (repository, held, manifest, new(repository, manifest));
@@ -41,23 +42,34 @@ internal sealed class BackupImage : IFrozenImage
     {
         BackupRepository repository = await BackupRepository.OpenAsync(
             ObjectStores.Open(address, credentialsFile, time), ended);
-        RepositoryLock? held = null;
         try
         {
             await repository.UnlockReadingAsync(keyFile, ended);
-            held = await RepositoryLock.TakeAsync(
-                repository.Store, LockKind.Read, new Attendance(time, Attendance.UsualWait), ended);
+            BackupImage image = await OpenAsync(repository, backup, time, ended);
+            image._ownsRepository = true;
+            return image;
+        }
+        catch
+        {
+            repository.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>The same in a repository that the caller has unlocked, and disposes.</summary>
+    public static async Task<BackupImage> OpenAsync(
+        BackupRepository repository, string backup, TimeProvider time, CancellationToken ended)
+    {
+        RepositoryLock held = await RepositoryLock.TakeAsync(
+            repository.Store, LockKind.Read, new Attendance(time, Attendance.UsualWait), ended);
+        try
+        {
             string name = await repository.FindAsync(backup, time, ended);
             return new BackupImage(repository, held, await repository.ReadAsync(name, ended));
         }
         catch
         {
-            if (held is not null)
-            {
-                await held.DisposeAsync();
-            }
-
-            repository.Dispose();
+            await held.DisposeAsync();
             throw;
         }
     }
@@ -97,6 +109,9 @@ internal sealed class BackupImage : IFrozenImage
     public async ValueTask DisposeAsync()
     {
         await UnlockAsync();
-        _repository.Dispose();
+        if (_ownsRepository)
+        {
+            _repository.Dispose();
+        }
     }
 }

@@ -52,6 +52,16 @@ internal sealed class BackupNeeds(
         return new(manifest.Id, manifest, lacking == 0 ? null : lack, true);
     }
 
+    /// <summary>
+    /// Why a backup cannot be restored, as far as that shows without reading all of it. Of an object that is
+    /// damaged or cut short, it may need only the good part, so that is read. It needs the restore key.
+    /// </summary>
+    public async Task<string?> ObstacleToAsync(
+        Manifest manifest, Attendance attendance, CancellationToken ended) =>
+        await JudgeAsync(manifest, ended) is { Problem: null } ? null
+            : await new Verification(repository, attendance)
+                .ReadAsync(manifest, name => !stock.Has(name), ended);
+
     private Tally Count(IEnumerable<ChunkName> objects)
     {
         (int all, int lacking, int archived) = (0, 0, 0);

@@ -31,16 +31,41 @@ internal sealed class BackupReader(BackupRepository repository, Manifest manifes
             ByteRange.Append(data, new ByteRange(chunk.OffsetBytes, manifest.LengthOf(chunk.Number)));
         }
 
-        await foreach (IEnumerable<ByteRange> section in ReadAhead.SelectAsync(
-            manifest.Sections ?? [], BackupRepository.InFlight, DataOfAsync, ended))
+        // The reads of a lost section fail, and so does a restore that has all other sections.
+        await foreach ((SectionEntry entry, SectionIndex? section) in SectionsAsync(ended))
         {
-            foreach (ByteRange range in section)
+            foreach (ByteRange range in section?.Segments.SelectMany(one => one.Data(manifest.SizeBytes)) ??
+                [SectionIndex.RangeOf(entry.Number, manifest.SizeBytes)])
             {
                 ByteRange.Append(data, range);
             }
         }
 
         return data;
+    }
+
+    /// <summary>The sections of format 2. An index is null if it is lost.</summary>
+    public IAsyncEnumerable<(SectionEntry Entry, SectionIndex? Index)> SectionsAsync(
+        CancellationToken ended) =>
+        ReadAhead.SelectAsync(manifest.Sections ?? [], BackupRepository.InFlight, TryReadAsync, ended);
+
+    /// <summary>The segments that use some packs or chunks, or whose section is lost.</summary>
+    public async Task<List<long>> SegmentsOfAsync(Func<ChunkName, bool> isWanted, CancellationToken ended)
+    {
+        List<long> numbers =
+        [
+            .. manifest.Chunks.Where(chunk => isWanted(chunk.Name))
+                .Select(chunk => chunk.OffsetBytes / SegmentIndex.SegmentBytes).Distinct(),
+        ];
+        await foreach ((SectionEntry entry, SectionIndex? section) in SectionsAsync(ended))
+        {
+            numbers.AddRange(section?.Segments
+                .Where(one => isWanted(one.Index.Holder) || one.Packs.Any(use => isWanted(use.Pack)))
+                .Select(one => one.Number) ??
+                [entry.Number * SectionIndex.SectionBytes / SegmentIndex.SegmentBytes]);
+        }
+
+        return numbers;
     }
 
     /// <exception cref="DamageException">An index is missing or damaged.</exception>
@@ -89,17 +114,16 @@ internal sealed class BackupReader(BackupRepository repository, Manifest manifes
             entry.Number,
             () => NotingAsync(repository.ReadSectionAsync(entry, manifest.SizeBytes, ended), ended));
 
-    // The reads of a lost section fail, and so does a restore that has all other sections.
-    private async Task<IEnumerable<ByteRange>> DataOfAsync(SectionEntry entry, CancellationToken ended)
+    private async Task<(SectionEntry, SectionIndex?)> TryReadAsync(
+        SectionEntry entry, CancellationToken ended)
     {
         try
         {
-            SectionIndex section = await SectionAsync(entry, ended);
-            return section.Segments.SelectMany(one => one.Data(manifest.SizeBytes));
+            return (entry, await SectionAsync(entry, ended));
         }
         catch (DamageException)
         {
-            return [SectionIndex.RangeOf(entry.Number, manifest.SizeBytes)];
+            return (entry, null);
         }
     }
 

@@ -17,7 +17,8 @@ internal sealed partial class BackupRepository
                 if (TryParseKey(found.Key, folder, out ChunkName name))
                 {
                     stock.Objects[name] = new ListedObject(
-                        int.CreateSaturating(found.SizeBytes), folder == Packs, found.IsArchived);
+                        int.CreateSaturating(found.SizeBytes), found.Written, folder == Packs,
+                        found.IsArchived);
                 }
             }
         }
@@ -82,12 +83,13 @@ internal sealed partial class BackupRepository
     {
         string key = KeyOf(blob.Holder, isPack: !blob.IsChunk);
         ByteRange? part = blob.IsChunk ? null : new ByteRange(blob.OffsetBytes, blob.StoredBytes);
-        byte[] stored = await Store.GetAsync(key, part, ended) ??
-            throw new DamageException($"{key} is missing") { Holder = blob.Holder };
         try
         {
-            codec.Decode(blob.Name, stored, plain.Span);
-            return parse(plain);
+            if (await Store.GetAsync(key, part, ended) is { } stored)
+            {
+                codec.Decode(blob.Name, stored, plain.Span);
+                return parse(plain);
+            }
         }
         catch (DamageException damage)
         {
@@ -96,6 +98,8 @@ internal sealed partial class BackupRepository
                 Holder = blob.Holder, IsPresent = true,
             };
         }
+
+        throw new DamageException($"{key} is missing") { Holder = blob.Holder };
     }
 
     private string SuffixIn(string folder) => (folder, Config.IsEncrypted) switch

@@ -42,6 +42,9 @@ internal sealed partial class BackupRepository : IDisposable
 
     public string Address => Store.Address;
 
+    /// <summary>How many packs to move at once. Each is about 16 chunks, and is in memory twice.</summary>
+    public int PacksInFlight => Math.Max(2, Store.InFlight / 8);
+
     /// <summary>The address as a word of a command in a message.</summary>
     public string Word => BackupNames.WordOf(Address);
 
@@ -106,9 +109,13 @@ internal sealed partial class BackupRepository : IDisposable
             .ToListAsync(ended);
 
     /// <summary>Like <see cref="BackupNames.Find"/>, but refuses a name that several volumes had.</summary>
-    public async Task<string> FindAsync(string wanted, TimeProvider time, CancellationToken ended)
+    public async Task<string> FindAsync(string wanted, TimeProvider time, CancellationToken ended) =>
+        await FindAsync(await BackupsAsync(ended), wanted, time, ended);
+
+    /// <summary>The same among some of the backups.</summary>
+    public async Task<string> FindAsync(
+        IReadOnlyList<string> all, string wanted, TimeProvider time, CancellationToken ended)
     {
-        IReadOnlyList<string> all = await BackupsAsync(ended);
         string found = BackupNames.Find(all, wanted, Address, time.GetUtcNow());
         string volume = wanted.Trim().TrimEnd('/');
         string[] named = [.. all.Where(name => BackupNames.VolumeOf(name) == volume)];
@@ -149,12 +156,17 @@ internal sealed partial class BackupRepository : IDisposable
     }
 
     /// <summary>Reads a manifest, or says what is wrong with it. Both are null if it is gone.</summary>
+    public Task<(Manifest? Manifest, string? Problem)> TryReadAsync(string backup, CancellationToken ended) =>
+        TryReadAsync(Backups + backup, backup, ended);
+
+    /// <param name="key">The object, which need not be among the backups.</param>
+    /// <param name="backup">The name that it must have; null for any.</param>
     public async Task<(Manifest? Manifest, string? Problem)> TryReadAsync(
-        string backup, CancellationToken ended)
+        string key, string? backup, CancellationToken ended)
     {
         try
         {
-            byte[]? file = await Store.GetAsync(Backups + backup, ended);
+            byte[]? file = await Store.GetAsync(key, ended);
             Manifest? manifest = file is null ? null : Manifest.Parse(file);
             string? problem = manifest is null ? null : ProblemOf(manifest, backup, file);
             return (problem is null ? manifest : null, problem);
@@ -169,9 +181,9 @@ internal sealed partial class BackupRepository : IDisposable
         }
     }
 
-    private string? ProblemOf(Manifest manifest, string backup, byte[]? file)
+    private string? ProblemOf(Manifest manifest, string? backup, byte[]? file)
     {
-        if (manifest.Id != backup)
+        if (backup is not null && manifest.Id != backup)
         {
             return $"its manifest is that of {manifest.Id}, under another name";
         }
@@ -196,7 +208,7 @@ internal sealed partial class BackupRepository : IDisposable
 
     public DamageException NotWhole(string backup, string problem) =>
         new($"backup {backup} is not whole: {problem}; to see which are: qublk backup verify {Word}" +
-            (Config.IsEncrypted ? " --key-file FILE" : ""));
+            (Config.IsEncrypted ? " --key-file FILE" : "")) { Loss = (Address, backup) };
 
     public Task PutAsync(Manifest manifest, CancellationToken ended) =>
         Store.PutAsync(Backups + manifest.Id, manifest.ToFile(_namingKey), ended);
@@ -223,8 +235,8 @@ internal sealed partial class BackupRepository : IDisposable
     // File managers and copying programs leave such files.
     private static bool IsHidden(string key) => Path.GetFileName(key).StartsWith('.');
 
-    // The newest backup of each volume that these are of; empty if their first lines name only one.
-    private async Task<Dictionary<VolumeId, string>> OriginsAsync(string[] backups, CancellationToken ended)
+    /// <summary>The newest backup of each volume that these are of; empty if there is only one.</summary>
+    public async Task<Dictionary<VolumeId, string>> OriginsAsync(string[] backups, CancellationToken ended)
     {
         List<(string Name, VolumeId? Volume)> claims = await ReadHeadsAsync(backups, ended)
             .Select(one => (one.Name, one.Head?.Mark.Volume)).ToListAsync(ended);

@@ -41,6 +41,12 @@ internal sealed record RunReport
     /// <summary>Of these, the ones that had been found damaged.</summary>
     public required int MendedChunks { get; init; }
 
+    /// <summary>The size of the older packs that it has checked.</summary>
+    public long CheckedBytes { get; init; }
+
+    /// <summary>How many of those were damaged. Older backups may need them.</summary>
+    public int DamagedPacks { get; init; }
+
     public required double Seconds { get; init; }
 
     /// <summary>The repository's format.</summary>
@@ -55,14 +61,28 @@ internal sealed record BackupInput(IFrozenImage Image, BackupSource Source);
 
 /// <summary>
 /// Stores a backup of one volume, or of a group. Manifests are written last, so a run that ends early leaves
-/// only chunks or packs.
+/// no backup.
 /// </summary>
 internal sealed class BackupRun(BackupRepository repository, RepositoryLock held, Attendance attendance)
 {
+    /// <summary>How much work an interrupted first backup loses.</summary>
+    public static readonly TimeSpan UsualCheckpointPause = TimeSpan.FromMinutes(1);
+
     // The newest backup nearly always serves. Each try reads a whole manifest.
     private const int MostParents = 3;
 
     private static readonly TimeSpan s_savingLimit = TimeSpan.FromSeconds(30);
+
+    private readonly UnfinishedRuns _unfinished = new(repository);
+    private bool _hasLeftovers;
+
+    public TimeSpan CheckpointPause { get; init; } = UsualCheckpointPause;
+
+    /// <summary>Ends the check of older packs, so that there is time left for the backup.</summary>
+    public CancellationToken CheckLimit { get; init; }
+
+    /// <summary>Is told of an earlier backup that has turned out to be damaged.</summary>
+    public Func<string, Task> OnDamaged { get; init; } = _ => Task.CompletedTask;
 
     /// <summary>Whether to read all data, although a mark tells what has changed.</summary>
     public bool ReadsAll { get; init; }
@@ -78,6 +98,8 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
     public async Task<IReadOnlyList<RunReport>> RunAsync(
         IReadOnlyList<BackupInput> inputs, CancellationToken ended)
     {
+        VolumeId[] volumes = [.. inputs.Select(input => input.Image.Mark.Volume)];
+        _hasLeftovers = await _unfinished.BeginAsync(volumes, ended);
         ChunkIndex stock = await repository.StockAsync(ended);
         if (Rewrites)
         {
@@ -94,6 +116,10 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
             using var transfer = new BackupTransfer(
                 repository, held, stock, image, part => attendance.Progress((before + part) / inputs.Count));
             made.Add(await StoreAsync(transfer, source with { Group = group }, ended));
+            if (made.Count < inputs.Count && made[^1] is ({ Format: > 1 } whole, { Parent: null }))
+            {
+                await _unfinished.SaveCheckpointAsync(whole, ended);
+            }
         }
 
         foreach ((Manifest manifest, _) in made.Where(_ => Protects))
@@ -104,6 +130,8 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
 
         ended.ThrowIfCancellationRequested();
         await CommitAsync(made.Select(one => one.Manifest));
+        await _unfinished.EndAsync(volumes, _hasLeftovers)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return made.ConvertAll(
             one => one.Report with { IsProtected = Protects || spared.Contains(one.Manifest.Id) });
     }
@@ -113,23 +141,25 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
     {
         long began = attendance.Time.GetTimestamp();
         IFrozenImage image = transfer.Image;
-        IReadOnlyList<ByteRange> data = await image.DataAsync(ended);
-        (Increment? since, string? whyFull) =
-            ReadsAll || Rewrites ? (null, "that was asked for") : await FindParentAsync(image, source, ended);
+        (Increment? last, string? whyFull) = Rewrites ? default : await FindParentAsync(image, source, ended);
+        var check = new PackCheck(repository, transfer, attendance, CheckLimit);
+        int damaged = last is null ? 0 : await check.RunAsync(last.Parent, source.TakenAt, ended);
+        if (damaged > 0)
+        {
+            await OnDamaged(last!.Parent.Id);
+        }
+
+        Increment? since = ReadsAll ? null : last;
+        whyFull = ReadsAll || Rewrites ? "that was asked for" : whyFull;
         var manifest = new Manifest(source, image.SizeBytes, image.BlockBytes, image.Mark, []);
         try
         {
-            if (repository.Config.Format == 1)
-            {
-                var chunks = new ChunkedWriter(repository, transfer);
-                manifest =
-                    manifest with { Chunks = await chunks.StoreAsync(source.Volume, data, since, ended) };
-            }
-            else
-            {
-                var packs = new PackedWriter(repository, transfer);
-                manifest = manifest with { Sections = await packs.StoreAsync(data, since, ended) };
-            }
+            manifest = repository.Config.Format > 1 ? await StorePacksAsync(transfer, manifest, since, ended)
+                : manifest with
+                {
+                    Chunks = await new ChunkedWriter(repository, transfer)
+                        .StoreAsync(source.Volume, await image.DataAsync(ended), since, ended),
+                };
         }
         catch
         {
@@ -150,11 +180,37 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
             Parent = since?.Parent.Id, WhyFull = whyFull, SizeBytes = image.SizeBytes,
             DataBytes = manifest.DataBytes, ReadBytes = transfer.ReadBytes,
             StoredBytes = transfer.StoredBytes, StoredChunks = transfer.Stored.Count,
-            MendedChunks = mended.Length, IsProtected = false,
+            MendedChunks = mended.Length, CheckedBytes = check.ReadBytes, DamagedPacks = damaged,
+            IsProtected = false,
             Seconds = Math.Round(attendance.Time.GetElapsedTime(began).TotalSeconds, 3),
             Format = manifest.Format,
         });
     }
+
+    private async Task<Manifest> StorePacksAsync(
+        BackupTransfer transfer, Manifest head, Increment? since, CancellationToken ended)
+    {
+        IFrozenImage image = transfer.Image;
+        if (since is null && !ReadsAll && !Rewrites)
+        {
+            Manifest? part = await _unfinished.CheckpointOfAsync(image.Mark.Volume, ended);
+            since = await IncrementOfAsync(image, part, ended);
+        }
+
+        var checkpoints = new Checkpoints(
+            _unfinished, head, since?.Parent.SizeBytes ?? 0, CheckpointPause, attendance.Time);
+        IReadOnlyList<SectionEntry> sections = await new PackedWriter(repository, transfer, checkpoints)
+            .StoreAsync(await image.DataAsync(ended), since, ended);
+
+        // The section of a checkpoint has an index that no backup needs.
+        _hasLeftovers |= checkpoints.HasSaved;
+        return head with { Sections = sections };
+    }
+
+    private async Task<Increment?> IncrementOfAsync(
+        IFrozenImage image, Manifest? parent, CancellationToken ended) =>
+        parent?.Format == repository.Config.Format && parent.SizeBytes <= image.SizeBytes &&
+        await image.ChangedAsync(parent.Mark, ended) is { } changed ? new Increment(parent, changed) : null;
 
     private async Task<(Increment? Since, string? WhyFull)> FindParentAsync(
         IFrozenImage image, BackupSource source, CancellationToken ended)
@@ -163,10 +219,9 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         await foreach (string name in ParentsAsync(image.Mark.Volume, source, ended))
         {
             (Manifest? parent, string? problem) = await repository.TryReadAsync(name, ended);
-            if (parent?.Format == repository.Config.Format && parent.SizeBytes <= image.SizeBytes &&
-                await image.ChangedAsync(parent.Mark, ended) is { } changed)
+            if (await IncrementOfAsync(image, parent, ended) is { } since)
             {
-                return (new Increment(parent, changed), null);
+                return (since, null);
             }
 
             whyFull ??= WhyUnusable(name, parent, problem, image);
@@ -214,7 +269,7 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
     // No signal ends this: a backup that exists is reported.
     private async Task CommitAsync(IEnumerable<Manifest> manifests)
     {
-        held.Require();
+        await held.ConfirmAsync();
         foreach (Manifest manifest in manifests)
         {
             await repository.PutAsync(manifest, CancellationToken.None);

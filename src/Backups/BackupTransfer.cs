@@ -48,12 +48,11 @@ internal sealed class BackupTransfer(
     }
 
     /// <summary>Whether the caller is to store an object: nobody else has, or is about to.</summary>
-    /// <param name="sizeBytes">The size that it must have; null if that is not known.</param>
-    public bool Claims(ChunkName name, int? sizeBytes = null)
+    public bool Claims(ChunkName name)
     {
         lock (_stored)
         {
-            return !stock.Has(name, sizeBytes) && _stored.Add(name);
+            return !stock.Has(name) && _stored.Add(name);
         }
     }
 

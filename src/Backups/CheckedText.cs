@@ -16,6 +16,9 @@ internal sealed class DamageException(string message) : IOException(message), IH
 
     /// <summary>Whether that object is there, so that no listing shows the damage.</summary>
     public bool IsPresent { get; init; }
+
+    /// <summary>The repository and the backup that cannot be restored; null if that is not known.</summary>
+    public (string Repository, string Backup)? Loss { get; init; }
 }
 
 /// <summary>Takes a line of a <see cref="CheckedText"/>.</summary>

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Ublk.Backups.Packs;
 
 namespace Ublk.Backups;
 
@@ -6,7 +7,7 @@ namespace Ublk.Backups;
 /// <param name="IsArchived">Whether it can be read only after it has been ordered from an archive.</param>
 /// <param name="IsNeeded">Whether a prune has found a backup that needs it.</param>
 internal readonly record struct ListedObject(
-    int SizeBytes, bool IsPack, bool IsArchived, bool IsNeeded = false);
+    int SizeBytes, DateTimeOffset Written, bool IsPack, bool IsArchived, bool IsNeeded = false);
 
 /// <summary>The chunks and packs that a repository lists.</summary>
 internal sealed class ChunkIndex
@@ -26,12 +27,8 @@ internal sealed class ChunkIndex
     public void Distrust(ChunkName name) => _damaged[name] = true;
 
     /// <summary>Whether an object is there, and nothing is known against it.</summary>
-    public bool Has(ChunkName name) => Has(name, sizeBytes: null);
-
-    /// <inheritdoc cref="Has(ChunkName)"/>
-    /// <param name="sizeBytes">The size that it must have; null if that is not known.</param>
-    public bool Has(ChunkName name, int? sizeBytes) =>
+    public bool Has(ChunkName name) =>
         Objects.GetValueOrDefault(name) is { SizeBytes: > 0 } found &&
-        found.SizeBytes == (sizeBytes ?? found.SizeBytes) && (TrustsArchive || !found.IsArchived) &&
-        !IsDamaged(name);
+        found.SizeBytes == (PackSeal.SizeOf(name) ?? found.SizeBytes) &&
+        (TrustsArchive || !found.IsArchived) && !IsDamaged(name);
 }

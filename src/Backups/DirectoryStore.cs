@@ -39,10 +39,15 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
     private long _batchBytes;
     private UnixFileMode? _mode;
 
+    // The open directory keeps its disk mounted.
+    private (FileHandle Handle, (string?, ulong?) Place)? _held;
+
     // After a failed sync nobody knows what is on the disk, and a second sync would report success.
     private Exception? _failure;
 
     public string Address { get; } = Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory));
+
+    private (string?, ulong?) Place => (PathStatus.DeviceOf(Address), FileFacts.At(Address)?.Identity.Inode);
 
     /// <summary>Whether a key is that of a file which waits for its name.</summary>
     public static bool IsUnfinished(string key) =>
@@ -102,6 +107,7 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
         {
             _batch.ForEach(waiting => Discard(waiting.File));
             _batch.Clear();
+            _held?.Handle.Dispose();
         }
     }
 
@@ -359,6 +365,24 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
 
     private string PathOf(string key) => Path.Join(Address, key);
 
+    // After a lazy unmount or a move, the path would lead to another disk, perhaps the host's own.
+    private void RequireSamePlace()
+    {
+        lock (_gate)
+        {
+            if (_held is null && Directory.Exists(Address) &&
+                FileHandle.TryOpen(Address, FileAccess.Read, OpenOptions.None, out FileHandle? found) >= 0)
+            {
+                _held = (found!, Place);
+            }
+
+            if (_held is { } held && held.Place != Place)
+            {
+                throw new StoreGoneException(Address);
+            }
+        }
+    }
+
     private void Guard(string verb, string key, Action work) => Guard(verb, key, () =>
     {
         work();
@@ -367,6 +391,7 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
 
     private T Guard<T>(string verb, string key, Func<T> work)
     {
+        RequireSamePlace();
         try
         {
             return work();
@@ -384,15 +409,4 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
                 : new IOException($"cannot {verb} {PathOf(key)}: {failure.Message}", failure);
         }
     }
-}
-
-/// <summary>The disk of a store has no space left.</summary>
-internal sealed class StoreFullException(string address, Exception cause) : IOException(
-    $"the disk of {address} is full; free some space, or see 'qublk backup prune --help'", cause);
-
-/// <summary>This user may not use a store.</summary>
-internal sealed class StoreRefusedException(string message, Exception cause)
-    : IOException(message, cause), IHasExitCode
-{
-    public ExitCode Code => ExitCode.NoPermission;
 }

@@ -23,6 +23,9 @@ internal sealed record SectionEntry(long Number, long DataBytes, Blob Index);
 internal sealed record BackupSource(
     string Volume, DateTimeOffset TakenAt, bool IsFrozen = false, string? Snapshot = null)
 {
+    /// <summary>The ID of the volume's cluster; null in a backup of release 0.5 or earlier.</summary>
+    public string? Cluster { get; init; }
+
     /// <summary>The schedule that has made it; null if an operator or an older release has.</summary>
     public BackupOwner? Owner { get; init; }
 
@@ -162,7 +165,8 @@ internal sealed record Manifest(
         $"volume {Source.Volume}", $"taken {BackupNames.TextOf(Source.TakenAt)}",
         .. Source.Snapshot is { } snapshot ? [$"snapshot {snapshot}"] : Array.Empty<string>(),
         $"consistency {Source.Consistency}", $"size {SizeBytes}", $"block {BlockBytes}",
-        $"mark {Mark}", .. Source.Settings.Select(setting => $"setting {setting}"),
+        $"mark {Mark}", .. Source.Cluster is { } cluster ? [$"cluster {cluster}"] : Array.Empty<string>(),
+        .. Source.Settings.Select(setting => $"setting {setting}"),
         .. Source.Owner is { } owner ? [$"schedule {owner}"] : Array.Empty<string>(),
         .. Source.Group.Select(volume => $"member {volume}"),
         .. (Source.Policies ?? "").Chunk(PoliciesPerLine)
@@ -189,6 +193,7 @@ internal sealed record Manifest(
             Field("volume"), BackupNames.ParseTime(Field("taken")) ?? throw Bad("taken"),
             Field("consistency") == "frozen", fields["snapshot"].LastOrDefault())
         {
+            Cluster = fields["cluster"].LastOrDefault(),
             Owner = BackupOwner.Parse(fields["schedule"].LastOrDefault()),
             Group = [.. fields["member"]], Settings = [.. fields["setting"]],
             Policies = fields.Contains("policies") ? string.Concat(fields["policies"]) : null,

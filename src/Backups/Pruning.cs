@@ -28,6 +28,12 @@ internal sealed record PruneRequest(
     /// The schedules to whose backups <see cref="Keep"/> is confined; none for all backups.
     /// </summary>
     public IReadOnlyList<BackupOwner> Owners { get; init; } = [];
+
+    /// <summary>Whether the data of unfinished runs goes, although the next runs could use it.</summary>
+    public bool GivesUpRuns { get; init; }
+
+    /// <summary>Whether the operator vouches that nothing else begins to use the repository.</summary>
+    public bool SkipsLock { get; init; }
 }
 
 /// <summary>Deletes backups, and then the chunks and packs that no other needs.</summary>
@@ -36,20 +42,40 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
     // Well within the margin of the lock: a deletion that is still being retried later could hit a run.
     private static readonly TimeSpan s_deletionLimit = LockName.Life / 5;
 
+    /// <summary>Deletes what earlier runs have left, unless the repository is in use or refuses.</summary>
+    /// <param name="isFull">Whether the space is needed more than what unfinished runs have stored.</param>
+    public static async Task TidyAsync(
+        BackupRepository repository, bool isFull, TimeProvider time, CancellationToken ended)
+    {
+        async Task PruneAsync()
+        {
+            if (isFull || await new UnfinishedRuns(repository).OverAsync(oldest: default, ended) is not [])
+            {
+                _ = await new Pruning(repository, new Attendance(time, Wait: TimeSpan.Zero)).RunAsync(
+                    new(Volume: null, Keep: null, [], TakesUnfinished: false) { GivesUpRuns = isFull },
+                    isDryRun: false, ended);
+            }
+        }
+
+        await PruneAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
     /// <summary>Prunes, or says what that would do.</summary>
     /// <exception cref="DamageException">A manifest is damaged; nothing is deleted.</exception>
     public async Task<PruneReport> RunAsync(PruneRequest request, bool isDryRun, CancellationToken ended)
     {
-        RepositoryLock held = await RepositoryLock.TakeAsync(
-            repository.Store, isDryRun ? LockKind.Read : LockKind.Prune, attendance, ended);
+        RepositoryLock held = await LockAsync(request, isDryRun, ended);
         await using var releasing = held;
         IReadOnlyList<string> all = await repository.BackupsAsync(ended);
         HashSet<string> spared = await repository.ProtectedAsync(ended);
         var expiry = new Expiry(
             request, all, await HeadsAsync(request, all, ended), spared, attendance.Time.GetUtcNow());
+        List<RunPeriod> over = await new UnfinishedRuns(repository).OverAsync(
+            request.GivesUpRuns || request.TakesUnfinished ? DateTimeOffset.MaxValue
+                : attendance.Time.GetUtcNow() - UnfinishedRuns.Life, ended);
 
         // Damage only ever keeps more. An operator is also told of the objects that no backup needs.
-        if (request.Owners.Count > 0 && expiry.Kept(damaged: []).Count == all.Count)
+        if (request.Owners.Count > 0 && over is [] && expiry.Kept(damaged: []).Count == all.Count)
         {
             return new PruneReport([], all, 0, 0, 0, isDryRun);
         }
@@ -58,6 +84,11 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         HashSet<string> kept = await MarkAsync(expiry, stock, all, ended);
         string[] deleted = [.. all.Where(name => !kept.Contains(name))];
         HashSet<ChunkName> unused = await ReleaseAsync(deleted, request, stock, all, ended);
+        unused.UnionWith(
+            from one in stock.Objects
+            where !one.Value.IsNeeded
+            where over.Exists(period => period.From <= one.Value.Written && one.Value.Written <= period.To)
+            select one.Key);
         long freedBytes = unused.Sum(name => (long)stock.Objects[name].SizeBytes);
         long unneededBytes = stock.Objects.Values.Where(one => !one.IsNeeded).Sum(one => (long)one.SizeBytes);
         var report = new PruneReport(
@@ -83,7 +114,25 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
             await repository.Store.ListAsync(DirectoryStore.Unfinished, ended).Select(found => found.Key)
                 .Where(DirectoryStore.IsUnfinished).ToListAsync(ended),
             repository.Store.DeleteAsync, held, ended);
+        await DeleteAsync(
+            [.. over.SelectMany(period => period.Keys)], repository.Store.DeleteAsync, held, ended);
         return report;
+    }
+
+    private async Task<RepositoryLock> LockAsync(PruneRequest request, bool isDryRun, CancellationToken ended)
+    {
+        try
+        {
+            return await (request.SkipsLock
+                ? RepositoryLock.WithoutWritingAsync(repository.Store, attendance.Time, ended)
+                : RepositoryLock.TakeAsync(
+                    repository.Store, isDryRun ? LockKind.Read : LockKind.Prune, attendance, ended));
+        }
+        catch (IOException refusal) when (!request.SkipsLock && repository.Store is not DirectoryStore)
+        {
+            throw new CommandException(ExitCodes.Of(refusal) ?? ExitCode.Failure, refusal.Message,
+                "if the store is full, make sure that no backup begins meanwhile, and add --no-lock");
+        }
     }
 
     // The first lines of the backups that retention judges.
@@ -145,7 +194,7 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         return kept;
     }
 
-    // An object without any manifest may be a run's that was cut off, or its manifest may be on its way.
+    // An object without any manifest stays here, because its manifest may be on its way.
     private async Task<HashSet<ChunkName>> ReleaseAsync(
         string[] deleted, PruneRequest request, ChunkIndex stock, IReadOnlyList<string> all,
         CancellationToken ended)

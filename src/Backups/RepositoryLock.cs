@@ -40,6 +40,7 @@ internal sealed class RepositoryLock : IAsyncDisposable
     private readonly Dictionary<StoredObject, long> _firstSeen = [];
     private (long Stamp, DateTimeOffset At)? _renewed;
     private bool _hasLapsed;
+    private volatile bool _isGone;
     private Task _renewing = Task.CompletedTask;
 
     private RepositoryLock(IObjectStore store, LockKind kind, TimeProvider time)
@@ -75,17 +76,47 @@ internal sealed class RepositoryLock : IAsyncDisposable
         return taken;
     }
 
+    /// <summary>Stands in for the lock of a prune, in a store that refuses all writes.</summary>
+    /// <exception cref="CommandException">Somebody else is there.</exception>
+    public static async Task<RepositoryLock> WithoutWritingAsync(
+        IObjectStore store, TimeProvider time, CancellationToken ended)
+    {
+        await foreach (StoredObject found in store.ListAsync(LockName.Folder, ended))
+        {
+            if (LockName.Parse(found.Key) is { } other && time.GetUtcNow() - found.Written <= LockName.Life)
+            {
+                throw InUse(store, other, "repeat this later");
+            }
+        }
+
+        return new RepositoryLock(store, LockKind.Prune, time);
+    }
+
     /// <summary>
     /// Fails if others may have taken the lock for dead; it leaves half its life as a margin.
     /// </summary>
     public void Require()
     {
+        if (_isGone)
+        {
+            throw new IOException($"the lock on {_store.Address} has gone, so the repository may have been " +
+                "emptied or exchanged; check it, and repeat the command");
+        }
+
         if (HasLapsed())
         {
             throw new IOException($"the lock on {_store.Address} was not renewed for " +
                 $"{LockName.Life.TotalMinutes / 2} minutes, as this host slept or the store did not " +
                 "answer; repeat the command");
         }
+    }
+
+    /// <summary>The same, and fails if the store no longer has the lock.</summary>
+    public async Task ConfirmAsync()
+    {
+        Require();
+        await LookAsync(CancellationToken.None);
+        Require();
     }
 
     public async ValueTask DisposeAsync()
@@ -97,6 +128,11 @@ internal sealed class RepositoryLock : IAsyncDisposable
         await _store.DeleteAsync(_name.Key, limit.Token)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
+
+    private static CommandException InUse(IObjectStore store, LockName other, string advice) => new(
+        ExitCode.Busy, $"{store.Address} is in use by {other}",
+        $"{advice}. If that process has crashed, its lock {other.Key} ends within " +
+        $"{LockName.Life.TotalMinutes} minutes");
 
     private static string SpaceOfThisProcess()
     {
@@ -165,10 +201,7 @@ internal sealed class RepositoryLock : IAsyncDisposable
 
             if (_time.GetElapsedTime(began) >= attendance.Wait)
             {
-                throw new CommandException(ExitCode.Busy,
-                    $"{_store.Address} is in use by {other}",
-                    "repeat this later, or with a longer --wait. If that process has crashed, its lock " +
-                    $"{other.Key} ends within {LockName.Life.TotalMinutes} minutes");
+                throw InUse(_store, other, "repeat this later, or with a longer --wait");
             }
 
             if (round == 0)
@@ -193,6 +226,7 @@ internal sealed class RepositoryLock : IAsyncDisposable
                 "repository needs a store that does");
         }
 
+        bool mayDelete = true;
         foreach (StoredObject found in all)
         {
             if (found.Key == _name.Key || LockName.Parse(found.Key) is not { } other)
@@ -205,8 +239,10 @@ internal sealed class RepositoryLock : IAsyncDisposable
             TimeSpan age = all[own].Written - found.Written;
             if (_name.Outlives(other, age, _time.GetElapsedTime(_firstSeen[found]), IsRunning))
             {
-                await _store.DeleteAsync(found.Key, ended)
-                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                // A key that may not delete leaves a lock with each run.
+                Task deleting = mayDelete ? _store.DeleteAsync(found.Key, ended) : Task.CompletedTask;
+                await deleting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                mayDelete &= deleting.IsCompletedSuccessfully;
             }
             else if (_name.WaitsFor(other, age))
             {
@@ -222,8 +258,25 @@ internal sealed class RepositoryLock : IAsyncDisposable
         using var timer = new PeriodicTimer(s_renewal, _time);
         while (await timer.WaitForNextTickAsync(_releasing.Token) && !HasLapsed())
         {
-            await WriteAsync(isNew: false, _releasing.Token)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await RenewAsync(_releasing.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    // A renewal would put the lock into another repository too, and so hide the exchange.
+    private async Task RenewAsync(CancellationToken ended)
+    {
+        await LookAsync(ended);
+        if (!_isGone)
+        {
+            await WriteAsync(isNew: false, ended);
+        }
+    }
+
+    private async Task LookAsync(CancellationToken ended)
+    {
+        if (!await _store.ListAsync(LockName.Folder, ended).AnyAsync(one => one.Key == _name.Key, ended))
+        {
+            _isGone = true;
         }
     }
 }

@@ -126,8 +126,8 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
         // A device has no second name to write under, so a missing object is looked for beforehand.
         ChunkIndex stock = await repository.StockAsync(ended);
         stock.TrustsArchive = true;
-        if (!SkipsDamaged &&
-            await new BackupNeeds(repository, stock).JudgeAsync(manifest, ended) is { Problem: { } problem })
+        var needs = new BackupNeeds(repository, stock);
+        if (!SkipsDamaged && await needs.ObstacleToAsync(manifest, attendance, ended) is { } problem)
         {
             throw repository.NotWhole(manifest.Id, problem);
         }

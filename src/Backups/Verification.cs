@@ -71,6 +71,9 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
     private readonly HashSet<(ChunkName Holder, int OffsetBytes)> _read = [];
     private int _failures;
 
+    /// <summary>The packs and chunks in which it has found damage.</summary>
+    public IEnumerable<ChunkName> Damaged => _problems.Keys.Select(key => key.Holder).Distinct();
+
     /// <summary>Judges backups by their manifests and by the list of objects; needs no key.</summary>
     public async Task<IReadOnlyList<BackupState>> ListAsync(
         IReadOnlyList<string> names, CancellationToken ended)
@@ -93,7 +96,7 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
             if (manifest is not null || problem is not null)
             {
                 problem ??= await ReadAsync(
-                    manifest!, part => attendance.Progress((place + part) / names.Count), ended);
+                    manifest!, _ => true, part => attendance.Progress((place + part) / names.Count), ended);
                 states.Add(BackupState.Of(name, manifest, problem));
             }
         }
@@ -102,15 +105,21 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
         return states;
     }
 
-    // Returns what is wrong with the backup; null if nothing.
-    private async Task<string?> ReadAsync(Manifest manifest, Action<double> progress, CancellationToken ended)
+    /// <summary>Reads what a backup needs of some packs or chunks.</summary>
+    /// <returns>What is wrong with that; null if nothing.</returns>
+    public Task<string?> ReadAsync(
+        Manifest manifest, Func<ChunkName, bool> isWanted, CancellationToken ended) =>
+        ReadAsync(manifest, isWanted, _ => { }, ended);
+
+    private async Task<string?> ReadAsync(
+        Manifest manifest, Func<ChunkName, bool> isWanted, Action<double> progress, CancellationToken ended)
     {
         ConcurrentBag<(long OffsetBytes, string Problem)> bad = [];
         var limits = new ParallelOptions
         {
             MaxDegreeOfParallelism = repository.Store.InFlight, CancellationToken = ended,
         };
-        IAsyncEnumerable<Extent> firsts = FirstExtentsAsync(manifest, bad, progress, ended);
+        IAsyncEnumerable<Extent> firsts = FirstExtentsAsync(manifest, isWanted, bad, progress, ended);
         await Parallel.ForEachAsync(firsts, limits, async (extent, token) =>
         {
             if (await ProblemOfAsync(extent.Blob, token) is { } problem)
@@ -130,16 +139,11 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
 
     // One extent for each blob of each segment. The indexes that cannot be read are added to the bad.
     private async IAsyncEnumerable<Extent> FirstExtentsAsync(
-        Manifest manifest, ConcurrentBag<(long, string)> bad, Action<double> progress,
-        [EnumeratorCancellation] CancellationToken ended)
+        Manifest manifest, Func<ChunkName, bool> isWanted, ConcurrentBag<(long, string)> bad,
+        Action<double> progress, [EnumeratorCancellation] CancellationToken ended)
     {
         var reader = new BackupReader(repository, manifest);
-        long[] numbers =
-        [
-            .. (await reader.DataAsync(ended))
-                .SelectMany(range => BackupPlan.Cut(range, SegmentIndex.SegmentBytes))
-                .Select(part => part.OffsetBytes / SegmentIndex.SegmentBytes).Distinct(),
-        ];
+        List<long> numbers = await reader.SegmentsOfAsync(isWanted, ended);
         async Task<SegmentIndex> IndexOfAsync(long number, CancellationToken token)
         {
             try
@@ -158,12 +162,13 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
         await foreach (SegmentIndex segment in
             ReadAhead.SelectAsync(numbers, BackupRepository.InFlight, IndexOfAsync, ended))
         {
-            foreach (Extent extent in segment.Extents.DistinctBy(extent => extent.Blob))
+            foreach (Extent extent in
+                segment.Extents.DistinctBy(extent => extent.Blob).Where(one => isWanted(one.Blob.Holder)))
             {
                 yield return extent;
             }
 
-            progress((double)++done / numbers.Length);
+            progress((double)++done / numbers.Count);
         }
     }
 
@@ -204,7 +209,7 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
     private async Task NoteAsync(
         HashSet<ChunkName> noted, IReadOnlyList<string> names, CancellationToken ended)
     {
-        HashSet<ChunkName> damaged = [.. _problems.Keys.Select(key => key.Holder)];
+        HashSet<ChunkName> damaged = [.. Damaged];
 
         // Another backup may need another part of a pack, so only a verification of all clears its note.
         bool isAll = noted.Count > 0 &&

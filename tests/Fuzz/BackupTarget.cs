@@ -36,7 +36,8 @@ internal sealed class BackupTarget : IFuzzTarget
     {
         string name = new('a', 64), blob = $"{name} 0 100 8192 {name}";
         string head = "volume db\ntaken 20270301T020000.250Z\nconsistency crash\nsize 2097664\nblock 512\n" +
-            $"mark {new string('1', 80)}\nsetting label a b\nschedule 7/app last\nmember db\nmember log\n" +
+            $"mark {new string('1', 80)}\ncluster {new string('2', 32)}\n" +
+            "setting label a b\nschedule 7/app last\nmember db\nmember log\n" +
             "policies {\"schedules\":[{\"name\":\"a\",\"volumes\":[\"db\"]," +
             "\"snapshots\":{\"daily\":1}}]}\n";
         (string Name, string Text)[] seeds =
@@ -57,7 +58,7 @@ internal sealed class BackupTarget : IFuzzTarget
             manifest.Chunks.All(chunk => manifest.LengthOf(chunk.Number) > 0) && (manifest.Sections ?? [])
                 .All(section => SectionIndex.RangeOf(section.Number, manifest.SizeBytes).LengthBytes > 0),
             "a manifest names data beyond its size");
-        _ = BackedUpPolicies.Of(manifest).LinesFor("db", "copy").ToArray();
+        _ = BackedUpPolicies.Of(manifest).LinesFor("db", "copy", []).ToArray();
     }
 
     private static void ParseHead(byte[] input) => _ = Manifest.ParseHead(input);

@@ -31,17 +31,17 @@ internal sealed class PackWriter(BackupTransfer transfer, int uploadsInFlight)
         }
 
         // Packs of one name have the same blobs in the same places, whatever their encrypted bytes are.
-        // The text's length is odd, so no chunk of format 1 has that name.
         string contents = $"{string.Concat(_open.Select(blob => $"{blob.Name}{blob.Stored.Length:x8}"))}\n";
-        var pack = ChunkName.Of(Encoding.ASCII.GetBytes(contents), key: null);
-        int sizeBytes = 0;
+        int sizeBytes = _open.Sum(blob => blob.Stored.Length) + PackSeal.Bytes, at = 0;
+        ChunkName pack =
+            PackSeal.NameOf(ChunkName.Of(Encoding.ASCII.GetBytes(contents), key: null), sizeBytes);
         foreach ((ChunkName name, int plainBytes, byte[] stored) in _open)
         {
-            _placed.Add(new Blob(pack, sizeBytes, stored.Length, plainBytes, name));
-            sizeBytes += stored.Length;
+            _placed.Add(new Blob(pack, at, stored.Length, plainBytes, name));
+            at += stored.Length;
         }
 
-        if (transfer.Claims(pack, sizeBytes))
+        if (transfer.Claims(pack))
         {
             if (_uploads.Count == uploadsInFlight)
             {
@@ -76,6 +76,7 @@ internal sealed class PackWriter(BackupTransfer transfer, int uploadsInFlight)
             at += blob.Stored.Length;
         }
 
+        PackSeal.Write(pack, room.Memory.Span[..sizeBytes]);
         await transfer.PutAsync(pack, isPack: true, room.Memory[..sizeBytes], ended);
     }
 }

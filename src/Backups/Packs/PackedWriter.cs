@@ -4,14 +4,14 @@ using Ublk.Replication.Snapshots;
 namespace Ublk.Backups.Packs;
 
 /// <summary>Stores an image in format 2, section by section, so that its size does not cost memory.</summary>
-internal sealed class PackedWriter(BackupRepository repository, BackupTransfer transfer)
+internal sealed class PackedWriter(
+    BackupRepository repository, BackupTransfer transfer, Checkpoints checkpoints)
 {
     // A pack ends at a multiple of this in the volume, so equal data gives equal packs in every run.
     private const int PackSpanBytes = 16 << 20;
     private const int LeastPackBytes = 12 << 20;
 
-    // A pack is about 16 chunks long, and is in memory twice.
-    private readonly PackWriter _packs = new(transfer, Math.Max(2, repository.Store.InFlight / 8));
+    private readonly PackWriter _packs = new(transfer, repository.PacksInFlight);
 
     private long SizeBytes => transfer.Image.SizeBytes;
 
@@ -40,9 +40,23 @@ internal sealed class PackedWriter(BackupRepository repository, BackupTransfer t
                 List<SegmentPlan> plans = await PlanAsync(parent, dataIn[number], stale, ended);
 
                 // Growth can lengthen a section's last MiB, and so its data.
-                SectionEntry? section = plans is [] && former is not null
-                    ? former with { DataBytes = DataBytesOf(parent) }
-                    : await StoreAsync(number, parent, plans, ended);
+                SectionEntry? section =
+                    former is null ? null : former with { DataBytes = DataBytesOf(parent) };
+                while (plans is not [])
+                {
+                    (parent, int done) = await StoreSomeAsync(parent, plans, ended);
+                    section = await StoreIndexAsync(number, parent, ended);
+                    if (checkpoints.IsDue(EndOf(plans[done - 1])))
+                    {
+                        await _packs.DrainAsync();
+                        await checkpoints.SaveAsync(
+                            EndOf(plans[done - 1]), section is null ? sections : [.. sections, section],
+                            ended);
+                    }
+
+                    plans = plans[done..];
+                }
+
                 if (section is not null)
                 {
                     sections.Add(section);
@@ -58,6 +72,8 @@ internal sealed class PackedWriter(BackupRepository repository, BackupTransfer t
         await _packs.DrainAsync();
         return sections;
     }
+
+    private static long EndOf(SegmentPlan plan) => (plan.Number + 1) * SegmentIndex.SegmentBytes;
 
     private long DataBytesOf(SectionIndex section) =>
         section.Segments.SelectMany(segment => segment.Data(SizeBytes)).Sum(range => range.LengthBytes);
@@ -111,12 +127,26 @@ internal sealed class PackedWriter(BackupRepository repository, BackupTransfer t
         return plans;
     }
 
-    // Null if the section has only zeros now.
-    private async Task<SectionEntry?> StoreAsync(
-        long number, SectionIndex parent, List<SegmentPlan> plans, CancellationToken ended)
+    // Stores segments until a checkpoint is due. Returns the section with them, and their number.
+    private async Task<(SectionIndex, int)> StoreSomeAsync(
+        SectionIndex parent, List<SegmentPlan> wanted, CancellationToken ended)
     {
+        List<SegmentPlan> plans = [];
+        IEnumerable<ByteRange[]> Blobs()
+        {
+            foreach (SegmentPlan plan in
+                wanted.TakeWhile(_ => plans is [] || !checkpoints.IsDue(EndOf(plans[^1]))))
+            {
+                plans.Add(plan);
+                foreach (ByteRange[] blob in plan.Blobs)
+                {
+                    yield return blob;
+                }
+            }
+        }
+
         Dictionary<ChunkName, long> packBytes = parent.PackBytes.ToDictionary();
-        ILookup<long, Extent> fresh = await StoreDataAsync(plans, packBytes, ended);
+        ILookup<long, Extent> fresh = await StoreDataAsync(Blobs(), packBytes, ended);
 
         List<(long Number, ulong Mask, (ChunkName, long)[] Packs)> written = [];
         foreach ((long segment, SegmentIndex kept, _) in plans)
@@ -135,7 +165,13 @@ internal sealed class PackedWriter(BackupRepository repository, BackupTransfer t
             (one, blob) => new SegmentEntry(one.Number, blob, one.Mask, one.Packs));
         IEnumerable<SegmentEntry> untouched =
             parent.Segments.ExceptBy(plans.Select(plan => plan.Number), one => one.Number);
-        var section = new SectionIndex([.. untouched.Concat(renewed).OrderBy(one => one.Number)], packBytes);
+        return (new([.. untouched.Concat(renewed).OrderBy(one => one.Number)], packBytes), plans.Count);
+    }
+
+    // Null if the section has only zeros now.
+    private async Task<SectionEntry?> StoreIndexAsync(
+        long number, SectionIndex section, CancellationToken ended)
+    {
         if (section.Segments.Count == 0)
         {
             return null;
@@ -147,11 +183,11 @@ internal sealed class PackedWriter(BackupRepository repository, BackupTransfer t
 
     // Returns the new extents of each segment, and adds the new packs to the others.
     private async Task<ILookup<long, Extent>> StoreDataAsync(
-        List<SegmentPlan> plans, Dictionary<ChunkName, long> packBytes, CancellationToken ended)
+        IEnumerable<ByteRange[]> blobs, Dictionary<ChunkName, long> packBytes, CancellationToken ended)
     {
         List<List<ByteRange>> contents = [];
         await foreach ((List<ByteRange> ranges, NewBlob? blob) in ReadAhead.SelectAsync(
-            plans.SelectMany(plan => plan.Blobs), BackupRepository.InFlight,
+            blobs, BackupRepository.InFlight,
             (ranges, token) => Task.Run(() => ReadBlobAsync(ranges, token), token), ended))
         {
             if (blob is null)

@@ -24,6 +24,10 @@ internal sealed class SectionPlan
     // Those are the packs of which less than this share is in use.
     private const double CleanedBelow = 0.7;
 
+    // After a large discard, later changes may be too few to pay for the cleaning. So beyond this share of
+    // old data, a run cleans until that is a half.
+    private const double MostOldShare = 0.6;
+
     private readonly long _sizeBytes;
     private readonly Func<ChunkName, bool> _isStored;
     private readonly ILookup<long, ByteRange> _data;
@@ -134,19 +138,27 @@ internal sealed class SectionPlan
     // The emptiest packs come first, because they free the most for each byte that is stored again.
     private void ChooseCleaning(SectionIndex parent, long budgetBytes)
     {
-        var uses =
-            from segment in parent.Segments
-            from use in segment.Packs
-            group (segment.Number, use.LiveBytes) by use.Pack into pack
-            let share = (double)pack.Sum(use => use.LiveBytes) / parent.PackBytes[pack.Key]
-            where share < CleanedBelow
-            orderby share
-            from use in pack
-            select (use.Number, Pack: pack.Key, use.LiveBytes);
-        foreach ((long number, ChunkName pack, long liveBytes) in uses.TakeWhile(_ => budgetBytes > 0))
+        var packs =
+            (from segment in parent.Segments
+             from use in segment.Packs
+             group (segment.Number, use.LiveBytes) by use.Pack into pack
+             let liveBytes = pack.Sum(use => use.LiveBytes)
+             let allBytes = parent.PackBytes[pack.Key]
+             orderby (double)liveBytes / allBytes
+             select (Uses: pack, LiveBytes: liveBytes, OldBytes: allBytes - liveBytes)).ToArray();
+
+        (long live, long old) = (packs.Sum(pack => pack.LiveBytes), packs.Sum(pack => pack.OldBytes));
+        long excessBytes = old > MostOldShare * (live + old) ? old - live : 0;
+        foreach ((var uses, long liveBytes, long oldBytes) in
+            packs.Where(pack => pack.LiveBytes < CleanedBelow * (pack.LiveBytes + pack.OldBytes)))
         {
-            _cleaned[(number, pack)] = Math.Min(liveBytes, budgetBytes);
-            budgetBytes -= liveBytes;
+            budgetBytes = excessBytes > 0 ? Math.Max(budgetBytes, liveBytes) : budgetBytes;
+            excessBytes -= oldBytes;
+            foreach ((long number, long usedBytes) in uses.TakeWhile(_ => budgetBytes > 0))
+            {
+                _cleaned[(number, uses.Key)] = Math.Min(usedBytes, budgetBytes);
+                budgetBytes -= usedBytes;
+            }
         }
     }
 }

@@ -30,6 +30,12 @@ internal sealed record S3Reply(HttpStatusCode Status, byte[] Body, bool HasTag, 
     public bool IsNoSuchKey =>
         Status == HttpStatusCode.NotFound && Text(Root("Error"), "Code") == "NoSuchKey";
 
+    /// <summary>Whether the object is archived. With Intelligent-Tiering, no list shows that.</summary>
+    public bool IsArchived => !IsGood && Text(Root("Error"), "Code") == "InvalidObjectState";
+
+    /// <summary>Whether it is an error under a good status, as S3 may send for an upload.</summary>
+    public bool IsLateError => IsGood && Body.Length > 0 && Root("Error") is not null;
+
     /// <summary>Whether it begins a list, but is not valid XML. S3 may send that with status 200.</summary>
     public bool IsBrokenList => IsGood && (Body.Length == 0 || Body.AsSpan().IndexOf("<ListBucket"u8) >= 0) &&
         Root("ListBucketResult") is null;

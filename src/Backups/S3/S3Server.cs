@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Net;
 using System.Net.Http.Headers;
 using System.Security.Cryptography;
@@ -22,8 +23,10 @@ internal sealed class S3Server : IDisposable
     // The largest object is a manifest, whose lines have up to 74 bytes.
     private const int MaxBodyBytes = Manifest.MaxChunks * 80;
 
+    private const int SliceBytes = 64 << 10, UsualBodyBytes = 32 << 20;
+
     private static readonly TimeSpan s_connectLimit = TimeSpan.FromSeconds(15);
-    private static readonly TimeSpan s_answerLimit = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan s_stallLimit = TimeSpan.FromSeconds(50);
 
     private readonly S3Credentials _credentials;
     private readonly TimeProvider _time;
@@ -62,7 +65,7 @@ internal sealed class S3Server : IDisposable
         }).Build();
     }
 
-    /// <summary>Returns a good reply, or one that says that there is no such object.</summary>
+    /// <summary>Returns a good reply, or one that says that the object is absent or archived.</summary>
     /// <param name="method">GET, PUT or DELETE: each may be repeated.</param>
     /// <param name="target">Path and query, escaped.</param>
     /// <param name="body">What a PUT stores.</param>
@@ -79,13 +82,19 @@ internal sealed class S3Server : IDisposable
 
         async Task<S3Reply> TryNowAsync(string region, CancellationToken token)
         {
-            using HttpRequestMessage request = Signed(method, target, body, region);
+            // Buffers on the way hide how a slow upload advances, so each further attempt may take longer.
+            TimeSpan patience = TimeSpan.FromSeconds(Math.Min(
+                s_stallLimit.TotalSeconds * (1 << Math.Min(attempts, Retries)),
+                s_stallLimit.TotalSeconds + (body.Length / SlowestBytesPerSecond)));
+            using var stall = new CancellationTokenSource(patience, _time);
+            void Advance() => stall.CancelAfter(patience);
+            using HttpRequestMessage request = Signed(method, target, body, region, Advance);
             request.Headers.Range =
                 part is { } range ? new RangeHeaderValue(range.OffsetBytes, range.EndBytes - 1) : null;
 
             // A server that refuses an upload may hang up without reading it. Asked first, it says why.
             request.Headers.ExpectContinue = attempts++ > 0 && !body.IsEmpty;
-            return await ExchangeAsync(request, body.Length, token);
+            return await ExchangeAsync(request, Advance, stall.Token, token);
         }
 
         return await _retrying.ExecuteAsync(
@@ -112,18 +121,43 @@ internal sealed class S3Server : IDisposable
                     throw new S3Exception("sends no complete list: its XML is broken") { IsPassing = true };
                 }
 
-                return reply.IsGood || reply.IsNoSuchKey ? reply : throw reply.Refusal(_credentials);
+                if (method == HttpMethod.Put && reply.IsLateError)
+                {
+                    throw new S3Exception("reports an error after it has accepted the request")
+                    {
+                        IsPassing = true,
+                    };
+                }
+
+                return reply.IsGood || reply.IsNoSuchKey || reply.IsArchived ? reply
+                    : throw reply.Refusal(_credentials);
             },
             cancellationToken);
     }
 
     public void Dispose() => _http.Dispose();
 
-    private static TimeSpan LimitFor(long bytes) =>
-        s_answerLimit + TimeSpan.FromSeconds(Math.Min(bytes, MaxBodyBytes) / SlowestBytesPerSecond);
+    private static async Task<byte[]> ReadAsync(HttpContent content, Action advance, CancellationToken ended)
+    {
+        long? length = content.Headers.ContentLength;
+        using var body = new MemoryStream((int)Math.Min(length ?? 0, UsualBodyBytes));
+        await using Stream source = await content.ReadAsStreamAsync(ended);
+        using IMemoryOwner<byte> slice = MemoryPool<byte>.Shared.Rent(SliceBytes);
+        for (int bytes; (bytes = await source.ReadAsync(slice.Memory, ended)) > 0; advance())
+        {
+            if ((length ?? body.Length + bytes) > MaxBodyBytes)
+            {
+                throw new HttpRequestException(HttpRequestError.ConfigurationLimitExceeded);
+            }
+
+            body.Write(slice.Memory.Span[..bytes]);
+        }
+
+        return body.Length == body.Capacity ? body.GetBuffer() : body.ToArray();
+    }
 
     private HttpRequestMessage Signed(
-        HttpMethod method, string target, ReadOnlyMemory<byte> body, string region)
+        HttpMethod method, string target, ReadOnlyMemory<byte> body, string region, Action advance)
     {
         var request = new HttpRequestMessage(method, new Uri(_credentials.Endpoint, target));
         if (method == HttpMethod.Put)
@@ -132,7 +166,7 @@ internal sealed class S3Server : IDisposable
 #pragma warning disable CA5351 // It guards against accidents only.
             byte[] md5 = MD5.HashData(body.Span);
 #pragma warning restore CA5351
-            request.Content = new ReadOnlyMemoryContent(body) { Headers = { ContentMD5 = md5 } };
+            request.Content = new WatchedContent(body, advance) { Headers = { ContentMD5 = md5 } };
         }
 
         S3Signature.Sign(request, body.Span, _credentials, region, _time.GetUtcNow());
@@ -140,18 +174,17 @@ internal sealed class S3Server : IDisposable
     }
 
     private async Task<S3Reply> ExchangeAsync(
-        HttpRequestMessage request, int bodyBytes, CancellationToken cancellationToken)
+        HttpRequestMessage request, Action advance, CancellationToken stalled,
+        CancellationToken cancellationToken)
     {
-        using var limit = new CancellationTokenSource(LimitFor(bodyBytes), _time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(stalled, cancellationToken);
         try
         {
             using HttpResponseMessage response = await _http.SendAsync(request, either.Token);
             _hasAnswered = true;
-            limit.CancelAfter(LimitFor(response.Content.Headers.ContentLength ?? 4 << 20));
-            await response.Content.LoadIntoBufferAsync(MaxBodyBytes, either.Token);
+            advance();
             return new S3Reply(
-                response.StatusCode, await response.Content.ReadAsByteArrayAsync(either.Token),
+                response.StatusCode, await ReadAsync(response.Content, advance, either.Token),
                 response.Headers.NonValidated.Contains("ETag"),
                 response.Headers.TryGetValues("x-amz-bucket-region", out var region) ? region.First() : null);
         }
@@ -165,6 +198,13 @@ internal sealed class S3Server : IDisposable
     private S3Exception Unanswered(Exception failure)
     {
         string cause = failure.GetBaseException().Message.TrimEnd('.'), file = _credentials.FilePath;
+        Uri endpoint = _credentials.Endpoint;
+        IWebProxy proxies = HttpClient.DefaultProxy;
+        if (!endpoint.IsLoopback && !proxies.IsBypassed(endpoint) && proxies.GetProxy(endpoint) is { } proxy)
+        {
+            cause += $" (through the proxy {proxy.Authority}; no_proxy={endpoint.Host} avoids that)";
+        }
+
         return failure switch
         {
             OperationCanceledException => new("does not answer in time") { IsPassing = true },
@@ -189,6 +229,29 @@ internal sealed class S3Server : IDisposable
             throw new CommandException(ExitCode.Usage,
                 $"cannot read the certificate authorities: {e.Message.TrimEnd('.')}",
                 $"name a PEM file as ca_bundle in {_credentials.FilePath}");
+        }
+    }
+
+    // Tells of each slice that the connection has taken.
+    private sealed class WatchedContent(ReadOnlyMemory<byte> body, Action advance) : HttpContent
+    {
+        protected override Task SerializeToStreamAsync(Stream stream, TransportContext? context) =>
+            SerializeToStreamAsync(stream, context, CancellationToken.None);
+
+        protected override async Task SerializeToStreamAsync(
+            Stream stream, TransportContext? context, CancellationToken cancellationToken)
+        {
+            for (int at = 0; at < body.Length; at += SliceBytes)
+            {
+                await stream.WriteAsync(body[at..Math.Min(body.Length, at + SliceBytes)], cancellationToken);
+                advance();
+            }
+        }
+
+        protected override bool TryComputeLength(out long length)
+        {
+            length = body.Length;
+            return true;
         }
     }
 }

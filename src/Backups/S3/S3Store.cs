@@ -43,7 +43,8 @@ internal sealed class S3Store : IObjectStore
             $"read {key}", HttpMethod.Get, PathOf(key), default, part, cancellationToken);
         if (!reply.IsGood)
         {
-            return null;
+            return !reply.IsArchived ? null : throw new DamageException(
+                "the store has moved it to an archive, from which it must be ordered first");
         }
 
         if (reply.HasTag)

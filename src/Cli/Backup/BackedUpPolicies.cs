@@ -76,11 +76,20 @@ internal sealed record BackedUpPolicies(
     }
 
     /// <summary>The commands that give a restored volume the schedules which its labels do not.</summary>
-    public IEnumerable<string> LinesFor(string original, string restored) =>
+    /// <param name="present">The named schedules of today. Their former counts might delete backups.</param>
+    public IEnumerable<string> LinesFor(
+        string original, string restored, IReadOnlyList<NamedSchedule> present) =>
         from one in Schedules
         where one.Name is null || one.Volumes?.Contains(original, StringComparer.Ordinal) == true
-        let volumes = one.Volumes?.Union([restored], StringComparer.Ordinal)
-        select LineOf(one with { Volumes = [.. volumes ?? []] }, restored);
+        let now = present.FirstOrDefault(
+            other => other.Name == one.Name && other.Backups is null == one.Backups is null)
+        let volumes = (now?.Volumes ?? []).Union([restored], StringComparer.Ordinal)
+        select LineOf((now ?? one) with { Volumes = [.. volumes] }, restored);
+
+    /// <summary>Whether a backup schedule or the service has another volume by its name.</summary>
+    public bool Lists(string volume) => Service?.Volumes.Any(one => one.Volume == volume) == true ||
+        Schedules.Any(one => one.Backups is not null &&
+            one.Volumes?.Contains(volume, StringComparer.Ordinal) == true);
 
     /// <summary>Null if there is nothing to keep.</summary>
     public string? ToText() => this is { Schedules: [], Service: null } ? null

@@ -269,9 +269,8 @@ internal sealed class BackupCheckCommands
                     ? await verification.ListAsync(names, session.Ended)
                     : await verification.ReadAsync(names, session.Ended);
             });
-        await session.RecordLossesAsync(
-            repository, [.. states.Where(one => !isTrial && !one.IsWhole).Select(one => one.Backup)],
-            "is damaged");
+        await session.RecordDamageAsync(
+            repository.Address, [.. states.Where(one => !isTrial && !one.IsWhole).Select(one => one.Backup)]);
         string verified = isQuick ? Listed : Read;
         _ = await AnswerAsync(session, repository, isTrial ? Restored : verified, states);
         return states;

@@ -43,11 +43,17 @@ internal sealed class BackupPruneCommand(CompletionNames names)
 
     private readonly Option<bool> _unfinished = new("--unfinished")
     {
-        Description = "Also delete the data that no manifest names, such as that of unfinished runs",
+        Description = "Also delete all data that no manifest names, even if an unfinished run could use it",
     };
 
     private readonly Option<bool> _dryRun =
         new("--dry-run") { Description = "Only say what would be deleted" };
+
+    private readonly Option<bool> _noLock = new("--no-lock")
+    {
+        Description = "For a store that refuses all writes: take no lock. A backup that begins meanwhile " +
+            "may lose data",
+    };
 
     // Only the daemon gives these, to describe the schedules for which the command runs.
     private readonly Option<string[]> _schedule = new("--schedule") { Hidden = true };
@@ -64,7 +70,7 @@ internal sealed class BackupPruneCommand(CompletionNames names)
                 groups: s_pruneGroups)
             {
                 _volume, _counts[0], _counts[4], _counts[1], _counts[2], _counts[3], _counts[5], _delete,
-                _unfinished, _dryRun, Wait, AdminVerb.Yes, _schedule, _scheduleHours,
+                _unfinished, _dryRun, _noLock, Wait, AdminVerb.Yes, _schedule, _scheduleHours,
             },
             "the backups that are left have all their data. To finish, repeat the command. Objects that " +
             "belong to no backup then stay; if no manifest is missing, --unfinished deletes them", RunAsync);
@@ -119,6 +125,7 @@ internal sealed class BackupPruneCommand(CompletionNames names)
             session.Value(_unfinished))
         {
             Owners = [.. (session.Value(_schedule) ?? []).Select(BackupOwner.Parse).OfType<BackupOwner>()],
+            SkipsLock = session.Value(_noLock),
         };
         bool isDryRun = session.Value(_dryRun);
         bool asks =
@@ -146,7 +153,7 @@ internal sealed class BackupPruneCommand(CompletionNames names)
         PruneReport report = await PruneAsync(request, isDryRun);
         if (!isDryRun && request.Owners is [])
         {
-            await session.RecordLossesAsync(repository, report.Deleted, "was deleted");
+            await session.RecordLossesAsync(repository.Address, report.Deleted, "was deleted");
         }
 
         return session.Output.Answer(

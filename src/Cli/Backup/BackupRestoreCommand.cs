@@ -96,9 +96,13 @@ internal sealed class BackupRestoreCommand
             }
             catch (DamageException damage)
             {
-                throw new DamageException($"{damage.Message}. To restore what is left, add --skip-damaged");
+                throw new DamageException($"{damage.Message}. To restore what is left, add --skip-damaged")
+                {
+                    Loss = damage.Loss,
+                };
             }
 
+            await session.RecordDamageAsync(repository.Address, restoring.Lost is [] ? [] : [name]);
             return new RestoreReport(manifest.Id, path, manifest.SizeBytes, manifest.DataBytes)
             {
                 Lost = restoring.Lost is [_, ..] lost

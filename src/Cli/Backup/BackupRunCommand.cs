@@ -5,13 +5,15 @@ using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Node.Snapshots.Scheduling;
-using Ublk.Replication.Snapshots;
 
 namespace Ublk.Cli.Backup;
 
 /// <summary>Backs up volumes or their snapshots.</summary>
 internal sealed class BackupRunCommand(CompletionNames names)
 {
+    // A schedule stops a run after 20 hours.
+    private static readonly TimeSpan s_checkLimit = TimeSpan.FromHours(6);
+
     private readonly Argument<string?> _source = new("VOLUME")
     {
         Description =
@@ -55,8 +57,9 @@ internal sealed class BackupRunCommand(CompletionNames names)
     private readonly Option<string?> _node =
         names.NodeOption("Node whose replica is read (default: the cluster chooses)");
 
-    // Only the daemon gives it, to name each volume's schedule for which the command runs.
+    // Only the daemon gives these: each volume's schedule, and the groups if the volumes are not one.
     private readonly Option<string[]> _schedule = new("--schedule") { Hidden = true };
+    private readonly Option<string[]> _groups = new("--group") { Hidden = true };
 
     public Command Build()
     {
@@ -73,9 +76,9 @@ internal sealed class BackupRunCommand(CompletionNames names)
                 ])
             {
                 _source, _service, RepositoryOptions.NamingKeyFile, _freeze, _local, _node, _full, _rewrite,
-                _protect, RepositoryOptions.Wait, _schedule,
+                _protect, RepositoryOptions.Wait, _schedule, _groups,
             }.AsksDaemon(),
-            "there is no new backup; the next run reuses what this one has stored, if that is unchanged",
+            "there is no new backup; the next run reuses what this one has stored",
             RunAsync);
     }
 
@@ -88,24 +91,17 @@ internal sealed class BackupRunCommand(CompletionNames names)
         output.Row("stored", $"{Sizes.Format(report.StoredBytes)} in {report.StoredChunks} new " +
             (report.Format == 1 ? "chunks" : "packs") +
             (report.MendedChunks > 0 ? $", {report.MendedChunks} of them in place of damaged ones" : ""));
+        if (report.CheckedBytes > 0)
+        {
+            output.Row("checked", $"{Sizes.Format(report.CheckedBytes)} of older packs" +
+                (report.DamagedPacks == 0 ? "" : $"; {report.DamagedPacks} were damaged, so older " +
+                    "backups may be too. This one is whole"));
+        }
+
         output.Row("holds", $"{Sizes.Format(report.DataBytes)} of data in {Sizes.Format(report.SizeBytes)}");
         foreach (RunReport other in report.Others ?? [])
         {
             Show(other, output);
-        }
-    }
-
-    private static async Task RecordAsync(RepositorySession session, AdminClient cluster, RunReport report)
-    {
-        string volume = BackupNames.VolumeOf(report.Backup);
-        var outcome = new BackupOutcome
-        {
-            Repository = report.Repository, Backup = report.Backup, At = report.TakenAt,
-            DataBytes = report.DataBytes,
-        };
-        if (await session.RecordAsync(cluster, volume, outcome) is { } why)
-        {
-            session.Remark($"the backup is good, but 'qublk status' will not show it: {why}");
         }
     }
 
@@ -134,6 +130,9 @@ internal sealed class BackupRunCommand(CompletionNames names)
         using AdminClient cluster = AdminVerb.ClientOf(session.Parse, session.Context.Time);
         ReadingRequest[] requests = await RequestsAsync(session, cluster);
         string address = session.Parse.GetRequiredValue(RepositoryOptions.Repository);
+        var backups = new VolumeBackups(session, cluster, requests.Zip(session.Value(_schedule) ?? [])
+            .ToDictionary(
+                one => one.First.Volume, one => BackupOwner.Parse(one.Second), StringComparer.Ordinal));
         IReadOnlyList<RunReport> reports;
         try
         {
@@ -142,20 +141,13 @@ internal sealed class BackupRunCommand(CompletionNames names)
             ObjectStores.RequireLasting(store);
             using BackupRepository repository = await session.OpenAsync(store);
             repository.UnlockWriting(session.Value(RepositoryOptions.NamingKeyFile));
-            await PlainBackups.RequireChoiceAsync(
-                session, repository, cluster, volume => requests.Any(one => one.Volume == volume.Name));
-            reports = await session.AttendAsync("backing up", repository, LockKind.Run, (attendance, held) =>
-                BackUpAroundDamageAsync(session, cluster, requests, () => new(repository, held, attendance)
-                {
-                    ReadsAll = session.Value(_full), Rewrites = session.Value(_rewrite),
-                    Protects = session.Value(_protect),
-                }));
+            reports = await BackUpAsync(session, repository, backups, requests);
+            await Pruning.TidyAsync(repository, isFull: false, session.Context.Time, session.Ended);
         }
         catch (Exception failure)
             when (ExitCodes.Of(failure) is not null && !session.Ended.IsCancellationRequested)
         {
-            var outcome = new BackupOutcome { Repository = address, Problem = failure.Message };
-            _ = await Task.WhenAll(requests.Select(one => session.RecordAsync(cluster, one.Volume, outcome)));
+            await backups.RecordAsync(requests, address, failure);
             if (failure is StoreFullException && session.Value(_schedule) is [_, ..])
             {
                 _ = session.Output.Fail(ExitCode.Failure, failure.Message);
@@ -163,11 +155,6 @@ internal sealed class BackupRunCommand(CompletionNames names)
             }
 
             throw;
-        }
-
-        foreach (RunReport report in reports)
-        {
-            await RecordAsync(session, cluster, report);
         }
 
         if (requests[0].Snapshot is not null && !reports[0].IsProtected)
@@ -181,58 +168,29 @@ internal sealed class BackupRunCommand(CompletionNames names)
             BackupJson.Default.RunReport, Show);
     }
 
-    // A cut is of one replica, and ends at a corrupt block. The next one is of a repaired or another replica.
-    private async Task<IReadOnlyList<RunReport>> BackUpAroundDamageAsync(
-        RepositorySession session, AdminClient cluster, ReadingRequest[] requests, Func<BackupRun> newRun)
-    {
-        const int Attempts = 4;
-        for (int attempt = 1; ; attempt++)
-        {
-            try
-            {
-                return await BackUpAsync(session, cluster, requests, newRun());
-            }
-            catch (IOException lost) when (attempt < Attempts &&
-                lost.Message.Contains(SnapshotException.CorruptBlock, StringComparison.Ordinal))
-            {
-                await Task.Delay(TimeSpan.FromSeconds(3), session.Context.Time, session.Ended);
-            }
-        }
-    }
-
-    // The cut comes last, as it costs space on a node for as long as it is open.
     private async Task<IReadOnlyList<RunReport>> BackUpAsync(
-        RepositorySession session, AdminClient cluster, ReadingRequest[] requests, BackupRun run)
+        RepositorySession session, BackupRepository repository, VolumeBackups backups,
+        ReadingRequest[] requests)
     {
-        List<BackupSource> sources = [];
-        foreach ((int place, ReadingRequest request) in requests.Index())
-        {
-            VolumeView volume = await cluster.CallAsync(VolumeApi.Volume.For(request.Volume), session.Ended);
-            sources.Add(new BackupSource(request.Volume, TakenAt: default, Snapshot: request.Snapshot)
-            {
-                Owner = BackupOwner.Parse(session.Value(_schedule)?.ElementAtOrDefault(place)),
-                Settings = BackedUpSettings.Of(volume),
-                Policies = (await BackedUpPolicies.OfAsync(volume, cluster, session.Ended)).ToText(),
-            });
-        }
-
-        await using GroupReading group =
-            await GroupReading.OpenAsync(cluster, requests, session.Context.Time, session.Ended);
+        ReadingRequest[] Named(string list) =>
+            Array.FindAll(requests, one => list.Split(',').Contains(one.Volume, StringComparer.Ordinal));
+        ReadingRequest[][] groups =
+            session.Value(_groups) is [_, ..] lists ? [.. lists.Select(Named)] : [requests];
+        using var checkLimit = new CancellationTokenSource(s_checkLimit, session.Context.Time);
         try
         {
-            return await run.RunAsync(
-                [
-                    .. group.Readings.Zip(sources, (reading, source) => new BackupInput(reading, source with
-                    {
-                        TakenAt = group.TakenAt,
-                        IsFrozen = reading.View.Consistency == SnapshotConsistency.Frozen,
-                    })),
-                ],
-                session.Ended);
+            return await session.AttendAsync("backing up", repository, LockKind.Run, (attendance, held) =>
+                backups.RunAsync(groups, repository, () => new(repository, held, attendance)
+                {
+                    ReadsAll = session.Value(_full), Rewrites = session.Value(_rewrite),
+                    Protects = session.Value(_protect), CheckLimit = checkLimit.Token,
+                    OnDamaged = backup => session.RecordDamageAsync(repository.Address, [backup]),
+                }));
         }
-        catch (IOException lost) when (lost.InnerException is CommandException)
+        catch (StoreFullException)
         {
-            throw new IOException($"{lost.Message}; a new run reuses what this one has stored", lost);
+            await Pruning.TidyAsync(repository, isFull: true, session.Context.Time, session.Ended);
+            throw;
         }
     }
 }

@@ -9,8 +9,6 @@ internal sealed class GroupReading : IAsyncDisposable
 {
     private readonly List<SnapshotReading> _readings = [];
 
-    public IReadOnlyList<SnapshotReading> Readings => _readings;
-
     public DateTimeOffset TakenAt => _readings[0].View.TakenAt;
 
     /// <param name="requests">They differ only in their volumes.</param>
@@ -48,6 +46,8 @@ internal sealed class GroupReading : IAsyncDisposable
             throw;
         }
     }
+
+    public SnapshotReading Of(string volume) => _readings.Single(one => one.View.Volume == volume);
 
     public async ValueTask DisposeAsync() =>
         await Task.WhenAll(_readings.Select(reading => reading.DisposeAsync().AsTask()));

@@ -32,9 +32,15 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
         command.Options.Add(RepositoryOptions.CredentialsFile);
         command.Run(async (parse, output, ended) =>
         {
+            var session = new RepositorySession(parse, output, ended);
             try
             {
-                return await body(new RepositorySession(parse, output, ended));
+                return await body(session);
+            }
+            catch (DamageException damage)
+            {
+                await session.RecordDamageAsync(damage);
+                throw;
             }
             catch (OperationCanceledException) when (ended.IsCancellationRequested)
             {
@@ -149,12 +155,20 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
             }
         });
 
+    /// <inheritdoc cref="RecordLossesAsync"/>
+    public Task RecordDamageAsync(string repository, IReadOnlyList<string> backups) =>
+        RecordLossesAsync(repository, backups, "is damaged");
+
+    /// <summary>The same if a failure is that of a damaged backup.</summary>
+    public Task RecordDamageAsync(Exception failure) =>
+        failure is DamageException { Loss: var (repository, backup) }
+            ? RecordDamageAsync(repository, [backup]) : Task.CompletedTask;
+
     /// <summary>
     /// Tells the cluster, if one answers, which of the backups that it shows as the last good ones are lost.
     /// </summary>
     /// <param name="how">Follows a backup's name.</param>
-    public async Task RecordLossesAsync(
-        BackupRepository repository, IReadOnlyList<string> backups, string how)
+    public async Task RecordLossesAsync(string repository, IReadOnlyList<string> backups, string how)
     {
         if (backups is [])
         {
@@ -168,12 +182,12 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
             foreach (VolumeView volume in await cluster.CallAsync(VolumeApi.Volumes, limit.Token))
             {
                 if (BackupTables.GoodOnesOf(volume).FirstOrDefault(
-                    good => good.Repository == repository.Address &&
+                    good => good.Repository == repository &&
                     backups.Contains(good.Backup, StringComparer.Ordinal)) is { Backup: var lost })
                 {
                     _ = await RecordAsync(cluster, volume.Name, new BackupOutcome
                     {
-                        Repository = repository.Address, Backup = lost, Problem = $"backup {lost} {how}",
+                        Repository = repository, Backup = lost, Problem = $"backup {lost} {how}",
                     });
                 }
             }

@@ -38,6 +38,9 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         }
     }
 
+    /// <summary>The command that frees a volume's name, and loses nothing if a restore fails then.</summary>
+    public static string AsideOf(string volume) => $"'qublk volume rename {volume} {volume}-old'";
+
     /// <summary>Creates and fills the volume. It replaces what a killed run has left.</summary>
     public async Task<(VolumeView Volume, bool IsNew)> CreateAsync()
     {
@@ -71,7 +74,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
 
         if (image is BackupImage { Manifest: var manifest } && !source.IsRecovery)
         {
-            TellWhatIsLeftOut(manifest);
+            await TellWhatIsLeftOutAsync(manifest);
         }
 
         VolumeRequest request =
@@ -102,6 +105,8 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         catch (Exception failure) when (failure is OperationCanceledException || ExitCodes.Of(failure) is { })
         {
             string left = await AbandonAsync(volume.Id);
+            await new RepositorySession(session.Parse, session.Output, session.Ended)
+                .RecordDamageAsync(failure);
             throw session.Ended.IsCancellationRequested
                 ? new CommandException(ExitCode.Interrupted, $"stopped; {left}")
                 : new CommandException(
@@ -109,7 +114,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         }
     }
 
-    private void TellWhatIsLeftOut(Manifest backup)
+    private async Task TellWhatIsLeftOutAsync(Manifest backup)
     {
         if (backup.Source.Group is [_, ..] group)
         {
@@ -117,8 +122,14 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
                 "see 'qublk backup recover --help'");
         }
 
-        if (!source.SkipsSettings &&
-            BackedUpPolicies.Of(backup).LinesFor(backup.Source.Volume, Name).ToArray() is [_, ..] lines)
+        if (source.SkipsSettings || BackedUpPolicies.Of(backup) is not { Schedules: [_, ..] } policies)
+        {
+            return;
+        }
+
+        IReadOnlyList<NamedSchedule> present =
+            await session.Cluster.CallAsync(SnapshotApi.Schedules, session.Ended);
+        if (policies.LinesFor(backup.Source.Volume, Name, present).ToArray() is [_, ..] lines)
         {
             Remark($"volume {Name} does not get the original's schedules. To set them:\n  " +
                 string.Join("\n  ", lines));
@@ -214,8 +225,8 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         }
 
         // An empty volume of that name, as 'apply' makes in a new cluster, must not pass for a restored one.
-        string replace = "to replace it, detach it, delete it with " +
-            $"'qublk volume delete {Name}', and repeat this command; to keep it, choose another name";
+        string replace = $"choose another name, or detach it, move it aside with {AsideOf(Name)}, and " +
+            "repeat this command";
         if (found.Origin != source.Name)
         {
             throw new CommandException(ExitCode.Busy,

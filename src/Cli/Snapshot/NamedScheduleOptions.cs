@@ -13,6 +13,8 @@ namespace Ublk.Cli.Snapshot;
 /// </summary>
 internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBackups)
 {
+    private const string AllName = "all";
+
     private readonly Argument<string[]> _volumes = new("VOLUME")
     {
         Description = "Name of the volume; with --name, any number of volumes",
@@ -31,6 +33,12 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
     {
         Description = "With --name: apply the schedule to all volumes with these labels, now and later",
         HelpName = "KEY=VALUE|KEY!=VALUE|KEY",
+    };
+
+    private readonly Option<bool> _all = new("--all")
+    {
+        Description = "Apply the schedule to all volumes, now and later, except those with the label " +
+            $"{(isOfBackups ? "backup" : "snapshot")}=no. Without --name, it is called {AllName}",
     };
 
     private string Kind => isOfBackups ? "backup" : "snapshot";
@@ -54,10 +62,16 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         command.Arguments.Add(_volumes);
         command.Options.Add(_name);
         command.Options.Add(_selector);
+        command.Options.Add(_all);
         command.Options.Add(AdminVerb.Yes);
         return command.Runs(async session =>
         {
-            if (session.Value(_name) is { } name)
+            if (session.Value(_all) && (VolumesOf(session).Any() || session.Value(_selector) is [_, ..]))
+            {
+                throw RequestRules.Wrong("--all takes no volumes and no selector");
+            }
+
+            if ((session.Value(_name) ?? (session.Value(_all) ? AllName : null)) is { } name)
             {
                 NamedSchedule scope = ScopeOf(session);
                 return await SetAsync(
@@ -119,12 +133,11 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
     // What a backup schedule does with several volumes, and which backups its change ends.
     private static IEnumerable<string> NotesOnBackups(NamedSchedule? before, NamedSchedule after)
     {
-        if (after is { Backups: not null, Volumes: [_, _, ..] named })
+        if (after is { Backups: not null, Matches: [_, _, ..] named })
         {
             yield return named.Count <= SnapshotRequest.MaxVolumes
                 ? $"{Phrase.And(named)} are backed up at one moment"
-                : $"it names more than {SnapshotRequest.MaxVolumes} volumes, so only those of one service " +
-                    "are backed up at one moment";
+                : $"at most {SnapshotRequest.MaxVolumes} volumes of one host are backed up at one moment";
         }
 
         if (before?.Backups is null)
@@ -148,7 +161,8 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
     public NamedSchedule ScopeOf(AdminSession session) => new()
     {
         Volumes = [.. VolumesOf(session)],
-        Selector = session.Value(_selector) is [_, ..] terms ? string.Join(',', terms) : null,
+        Selector = (session.Value(_all) ? [$"{Kind}!=no"] : session.Value(_selector)) is [_, ..] terms
+            ? string.Join(',', terms) : null,
     };
 
     private IEnumerable<string> VolumesOf(AdminSession session) =>

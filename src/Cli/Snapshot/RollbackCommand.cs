@@ -58,6 +58,8 @@ internal static class RollbackCommand
                 ? ", and what was written since is lost"
                 : ", after a snapshot of the present contents is taken, which stays for " +
                     $"{SnapshotRecord.UndoDays} days") +
+            (found.DistinctBy(one => one.TakenAt).Count() == 1
+                ? "" : ". The snapshots are not of one moment, which may tear an application apart") +
             (others.Length == 0
                 ? "" : $". The snapshot was taken with {Phrase.And(others)}, which will not be rolled back"),
             "volume", found[0].Volume);

@@ -207,6 +207,9 @@ internal sealed record ReadingView
 
     /// <summary>It ends if it is not renewed for this long.</summary>
     public required int LeaseSeconds { get; init; }
+
+    /// <summary>The ID of the volume's cluster; absent from release 0.5.</summary>
+    public string? Cluster { get; init; }
 }
 
 /// <summary>A request for one page of a reading's ranges.</summary>

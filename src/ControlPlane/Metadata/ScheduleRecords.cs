@@ -140,6 +140,10 @@ internal sealed record BackupHistory
         good?.Id is { } backup && (backup, good.Repository) == (LastFailure?.Id, LastFailure?.Repository)
             ? null : good;
 
+    /// <summary>The last good backup if it is lost. Later failures name it, so that it stays so.</summary>
+    public string? LostIn(string repository) =>
+        LastGood?.Repository == repository && UnlessLost(LastGood) is null ? LastGood.Id : null;
+
     /// <summary>The history after a result.</summary>
     /// <param name="schedule">Its schedule; null for none.</param>
     public BackupHistory After(BackupWork work, BackupResultRecord result, BackupScheduleRecord? schedule) =>

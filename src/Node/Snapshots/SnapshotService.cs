@@ -160,13 +160,14 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             node, SnapshotRpcs.Ranges, new PeerRangesRequest(hold, request), cancellationToken);
     }
 
-    private static ReadingView ViewOf(
+    private ReadingView ViewOf(
         ReadingRequest request, NodeRecord node, HoldFacts hold, DateTimeOffset takenAt,
         SnapshotConsistency consistency) => new()
     {
         Id = $"{node.Id}-{hold.Id}", Volume = request.Volume, Snapshot = request.Snapshot, Node = node.Name,
         TakenAt = takenAt, SizeBytes = hold.SizeBytes, BlockBytes = hold.BlockBytes, Mark = hold.Mark,
         Consistency = consistency, LeaseSeconds = (int)SnapshotRpcs.Lease.TotalSeconds,
+        Cluster = cluster.Node.Identity.Cluster,
     };
 
     private (NodeRecord Node, string Hold) Parse(string reading) =>

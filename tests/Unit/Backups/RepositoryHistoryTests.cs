@@ -23,8 +23,9 @@ public sealed class RepositoryHistoryTests
     {
         using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: seed % 2 == 0, format);
         await using var history = new History(repository, new Random(seed));
+        repository.CheckpointPause = TimeSpan.Zero;
         await history.RunAsync();
-        await history.KillEverywhereAsync(() => Task.CompletedTask, history.RunAsync);
+        await history.KillEverywhereAsync(history.ForgetMarksAsync, history.RunAsync);
         await history.KillEverywhereAsync(
             async () =>
             {
@@ -53,6 +54,7 @@ public sealed class RepositoryHistoryTests
     {
         private readonly ChangingVolume _volume = new(SpreadVolume.InnerBytes - 8704) { RegionBytes = 4096 };
         private readonly Dictionary<string, byte[]> _contents = new(StringComparer.Ordinal);
+        private int _prunes;
 
         public ValueTask DisposeAsync() => _volume.DisposeAsync();
 
@@ -67,8 +69,11 @@ public sealed class RepositoryHistoryTests
             await repository.RunAsync(new SpreadVolume(_volume));
         }
 
-        public Task<PruneReport> PruneAsync() =>
-            repository.PruneAsync(new PruneRequest(null, new Retention(Last: 2), [], TakesUnfinished: true));
+        // Now and then a run reads all data, and so leaves checkpoints.
+        public Task ForgetMarksAsync() => Task.FromResult(_volume.History += random.Next(3) == 0 ? 1u : 0);
+
+        public Task<PruneReport> PruneAsync() => repository.PruneAsync(
+            new PruneRequest(null, new Retention(Last: 2), [], TakesUnfinished: ++_prunes % 4 == 0));
 
         // Kills the work at its first operation, then at its second, and so on until it ends by itself.
         public async Task KillEverywhereAsync(Func<Task> prepare, Func<Task> work)

@@ -35,6 +35,11 @@ internal sealed class TestRepository : IDisposable
     /// <summary>The settings of the next backups.</summary>
     public string[] Settings { get; set; } = [];
 
+    /// <summary>Adds to what the next backups say of their volumes.</summary>
+    public Func<BackupSource, BackupSource> Describe { get; set; } = source => source;
+
+    public TimeSpan CheckpointPause { get; set; } = BackupRun.UsualCheckpointPause;
+
     /// <summary>How long runs and prunes wait for a lock.</summary>
     public TimeSpan Patience { get; set; }
 
@@ -43,6 +48,8 @@ internal sealed class TestRepository : IDisposable
     public string[] Chunks => Files("chunks");
 
     public string[] Packs => Files("packs");
+
+    public string LargestPack => Packs.MaxBy(pack => new FileInfo(pack).Length)!;
 
     /// <summary>Is put between the commands that the tests run directly and the directory.</summary>
     public Func<IObjectStore, IObjectStore> Wrap { get; set; } = store => store;
@@ -68,6 +75,14 @@ internal sealed class TestRepository : IDisposable
             Output = output, Error = error, Input = input, HasOperator = typed is not null,
         }, ended);
         return new Ending(code, output.ToString(), error.ToString());
+    }
+
+    /// <summary>Flips a bit in the first blob of a pack.</summary>
+    public static void Rot(string pack)
+    {
+        byte[] bytes = File.ReadAllBytes(pack);
+        bytes[1000] ^= 1;
+        File.WriteAllBytes(pack, bytes);
     }
 
     public string PathOf(string name) => _files.File(name);
@@ -108,10 +123,12 @@ internal sealed class TestRepository : IDisposable
         await using RepositoryLock held =
             await RepositoryLock.TakeAsync(repository.Store, LockKind.Run, attendance, ended);
         BackupInput[] inputs = Array.ConvertAll(group, one => new BackupInput(
-            one.Image, new BackupSource(one.Name, Next) { Owner = one.Owner, Settings = Settings }));
+            one.Image, Describe(new(one.Name, Next) { Owner = one.Owner, Settings = Settings })));
         Next = Next.AddDays(1);
-        return await new BackupRun(repository, held, attendance) { ReadsAll = readsAll, Rewrites = rewrites }
-            .RunAsync(inputs, ended);
+        return await new BackupRun(repository, held, attendance)
+        {
+            ReadsAll = readsAll, Rewrites = rewrites, CheckpointPause = CheckpointPause,
+        }.RunAsync(inputs, ended);
     }
 
     public async Task<PruneReport> PruneAsync(PruneRequest request)

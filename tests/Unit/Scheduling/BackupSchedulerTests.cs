@@ -103,26 +103,70 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         {
             Backups = Volume.BackupSchedule! with { Name = "app" },
         }));
-        async Task<string[]> PassAsync()
-        {
-            _lines.Clear();
-            while (_scheduler.NextOf(BackupGroups.OfNode(_world.State, 1)) is var (volume, work))
-            {
-                await _scheduler.WorkAsync(volume, work, default);
-            }
-
-            return [.. _lines.Select(one => $"{one.Line[1]} {one.Line[3].Split('/')[0]}")];
-        }
-
-        Assert.Equal(["run db,log", "run v", "prune db", "verify db", "verify v"], await PassAsync());
+        Assert.Equal(["run db,log", "run v", "prune db", "verify db", "verify v"], await RoundAsync());
         Assert.Equal(3, _lines[2].Line.Count(word => word == "--schedule"));
 
         _clock.Now += s_day;
         _failingVolume = "log";
-        Assert.Equal(["run db,log", "run db", "run log", "prune db", "run v", "prune v"], await PassAsync());
+        Assert.Equal(["run db,log", "run db", "run log", "prune db", "run v", "prune v"], await RoundAsync());
         BackupHistory history = _world.State.Volume("db")!.NamedBackups!["app"];
         Assert.StartsWith("db and log were not backed up at one moment", history.LastRun!.Problem);
         Assert.Equal(NowMs, history.LastGood!.AtMs);
+    }
+
+    [Fact]
+    public async Task ASelectorTakesOneMomentAndAFailingVolumeCostsTheOthersOneMoreBackup()
+    {
+        AddToAll("db", "log");
+        Assert.Equal(["run db,log,v", "prune db"], await RoundAsync());
+        Assert.Empty(QublkCommand.Instance.Check(_lines[0].Line));
+
+        _clock.Now += s_day;
+        _failingVolume = "log";
+        Assert.Equal(["run db,log,v", "run log", "prune db"], await RoundAsync());
+        Assert.Null(_world.State.Volume("db")!.NamedBackups!["all"].LastRun!.Problem);
+        _clock.Now += s_hour;
+        Assert.Equal(["run db,log,v", "run log", "prune db"], await RoundAsync());
+        _clock.Now += s_hour;
+        Assert.Equal(["run log"], await RoundAsync());
+    }
+
+    [Fact]
+    public async Task VolumesThatCannotBeCutTogetherGetOneBackupANight()
+    {
+        AddToAll("db");
+        _failing = "--group";
+        string[] apart = ["run db,v", "run db", "run v", "prune db"];
+        Assert.Equal(apart, await RoundAsync());
+        Assert.Contains("not at one moment", Volume.NamedBackups!["all"].LastRun!.Problem);
+        _clock.Now += s_hour;
+        Assert.Equal(apart, await RoundAsync());
+        _clock.Now += s_hour;
+        Assert.Empty(await RoundAsync());
+    }
+
+    [Fact]
+    public async Task ALostBackupStaysLostWhenTheNextRunFails()
+    {
+        await PassAsync(s_minute, s_minute);
+        _world.Done(new RecordBackup(
+            "v", Volume.Id, BackupWork.Backup, Volume.Backups!.LastGood! with { Problem = "it is damaged" }));
+        _failing = "run";
+        await PassAsync(s_day, s_hour);
+        Assert.Null(ScheduleRules.LastGoodOf(Volume));
+    }
+
+    [Fact]
+    public void TooManyVolumesAreCutByHost()
+    {
+        static AttachmentRecord On(uint node) => new() { Node = node, Nonce = 1, Epoch = 1, IsDevice = true };
+        AddToAll([.. Enumerable.Range(10, 20).Select(number => $"vm{number}")]);
+        VolumeRecord[][] groups =
+        [
+            .. BackupGroups.OfNode(_world.State, 1).Select((one, place) => (VolumeRecord[])
+                [place == 0 ? one : one with { Attachment = On(place < 19 ? 1u : 2u) }]),
+        ];
+        Assert.Equal([1, 16, 2, 2], BackupGroups.ByMoment(groups).Select(moment => moment.Length));
     }
 
     [Fact]
@@ -314,6 +358,34 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         Interlocked.Exchange(ref _changed, new()).SetResult(_world.State);
     }
 
+    // Replaces the schedule of v by one for all volumes.
+    private void AddToAll(params string[] names)
+    {
+        foreach (string name in names)
+        {
+            _world.Done(ClusterWorld.Volume(name, 1, 2, 3));
+            _world.Done(new ChangeVolume(name, _world.Version(name)) { Standing = VolumeStanding.Ready });
+        }
+
+        _world.Done(new SetSchedule("all", true, new ScheduleRecord("all", [], "backup!=no")
+        {
+            Backups = Volume.BackupSchedule! with { Name = "all", Trial = null },
+        }));
+        _world.Done(new ScheduleBackups("v", null));
+    }
+
+    // Does all that is due, and returns each child's verb and volumes.
+    private async Task<string[]> RoundAsync()
+    {
+        _lines.Clear();
+        while (_scheduler.NextOf(BackupGroups.OfNode(_world.State, 1)) is var (volume, work))
+        {
+            await _scheduler.WorkAsync(volume, work, default);
+        }
+
+        return [.. _lines.Select(one => $"{one.Line[1]} {one.Line[3].Split('/')[0]}")];
+    }
+
     private Task WorkAsync(CancellationToken ending = default) =>
         _scheduler.WorkAsync(Volume, _scheduler.NextOf([Volume])!.Value.Work, ending);
 
@@ -346,18 +418,19 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         }
 
         string[] volumes = line[3].Split(',');
-        if (line[1] == _failing || volumes.Contains(_failingVolume))
+        bool fails = volumes.Contains(_failingVolume);
+        if (line.Contains(_failing) || (fails && !line.Contains("--group")))
         {
             return new("it\nbroke");
         }
 
-        foreach (string name in volumes.Where(_ => line[1] == "run"))
+        foreach (string name in volumes.Where(name => line[1] == "run" && name != _failingVolume))
         {
             _world.Done(new RecordBackup(
                 name, _world.State.Volume(name)!.Id, BackupWork.Backup,
-                new(NowMs, line[2]) { Id = $"{name}/{NowMs}" }));
+                new(NowMs, line[2]) { Id = $"{name}/{NowMs + (_failing is "--group" ? _lines.Count : 0)}" }));
         }
 
-        return null;
+        return fails ? new("it broke") : null;
     }
 }

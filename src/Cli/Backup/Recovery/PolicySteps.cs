@@ -10,7 +10,8 @@ namespace Ublk.Cli.Backup.Recovery;
 /// <param name="volumes">The cluster's volumes before the restore.</param>
 /// <param name="takesOver">Whether the original is gone.</param>
 internal sealed class PolicySteps(
-    AdminSession session, BackupRepository repository, IReadOnlyList<VolumeView> volumes, bool takesOver)
+    AdminSession session, BackupRepository repository, BackupCatalog catalog,
+    IReadOnlyList<VolumeView> volumes, bool takesOver)
 {
     /// <summary>The newest backup that knows a named schedule or a service defines it.</summary>
     public async Task<List<RecoveryStep>> PlanAsync(IReadOnlyList<Manifest> backups)
@@ -52,7 +53,10 @@ internal sealed class PolicySteps(
         RecoveryStep step = Step(
             "service", service.Name, string.Join(", ", parts.OfType<string>()),
             isDone: volumes.Any(one => one.Service == service.Name),
-            () => session.Cluster.CallAsync(ServiceApi.CreateService, service, session.Ended));
+            () => session.Cluster.CallAsync(ServiceApi.CreateService, service, session.Ended)) with
+        {
+            Needs = [.. service.Volumes.Select(part => part.Volume)],
+        };
         bool isTorn = backups.Where(one => service.Volumes.Any(part => part.Volume == one.Source.Volume))
             .DistinctBy(one => one.Source.TakenAt).Count() > 1;
         return step.State != RecoveryStep.Planned || !isTorn ? step : step with
@@ -67,8 +71,7 @@ internal sealed class PolicySteps(
     {
         (Manifest backup, NamedSchedule schedule) = uses[0];
         bool isOfBackups = schedule.Backups is not null;
-        if (isOfBackups &&
-            uses.Any(one => one.Backup.Source.Owner?.Schedule.Split('/')[^1] == (schedule.Name ?? "")))
+        if (isOfBackups && uses.Any(one => catalog.IsFilledBy(one.Backup, one.Schedule.Name)))
         {
             schedule = schedule with { Backups = InThisRepository(schedule.Backups!) };
         }
@@ -94,7 +97,10 @@ internal sealed class PolicySteps(
             (schedule.Backups?.CheckProgram is { } program ? $", checked by {program}" : "");
         return Step(
             isOfBackups ? "backup-schedule" : "snapshot-schedule", schedule.Name ?? volume, description,
-            isDone, () => SetAsync(schedule, volume));
+            isDone, () => SetAsync(schedule, volume)) with
+        {
+            Needs = [.. uses.Select(one => one.Backup.Source.Volume)],
+        };
     }
 
     // The schedule that has filled this repository reaches it as this command does.

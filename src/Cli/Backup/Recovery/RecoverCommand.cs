@@ -1,4 +1,6 @@
 using System.CommandLine;
+using System.CommandLine.Parsing;
+using System.Globalization;
 using Ublk.Backups;
 using Ublk.Cli.Apply;
 using Ublk.Cli.Help;
@@ -30,6 +32,22 @@ internal sealed class RecoverCommand
     private readonly Option<string[]> _except = new("--except")
     {
         Description = "Leave out this volume; may be repeated", HelpName = "VOLUME",
+    };
+
+    private readonly Option<DateTimeOffset?> _before = new("--before")
+    {
+        Description = "Only the backups from before this time in UTC, such as 2027-03-01T14:30",
+        HelpName = "TIME", CustomParser = TimeOf,
+    };
+
+    private readonly Option<string?> _cluster = new("--from-cluster")
+    {
+        Description = "The cluster to restore, if the repository has backups of several", HelpName = "ID",
+    };
+
+    private readonly Option<bool> _noSettings = new("--no-settings")
+    {
+        Description = "Ignore the replicas, settings and labels that are stored in the backups",
     };
 
     private readonly Option<string?> _suffix = new("--suffix")
@@ -66,19 +84,39 @@ internal sealed class RecoverCommand
                 "backup recover /mnt/backup db --suffix restored",
             ])
         {
-            _backups, _selector, _except, _suffix, _replicas, _class, _takeOver, _plan, KeyFile,
-            NamingKeyFile, AdminVerb.Yes, Wait,
+            _backups, _selector, _except, _before, _cluster, _suffix, _replicas, _class, _noSettings,
+            _takeOver, _plan, KeyFile, NamingKeyFile, AdminVerb.Yes, Wait,
         }.AsksDaemon(),
         "the volumes that are restored stay; to go on, repeat the command", RunAsync);
 
-    // A volume that fails does not stop the others, but nothing is started on a part of the volumes.
+    private static DateTimeOffset? TimeOf(ArgumentResult result)
+    {
+        string text = result.Tokens[0].Value;
+        string[] forms =
+        [
+            .. from day in (string[])["yyyy-MM-dd", "yyyyMMdd"]
+               from time in (string[])["", "'T'HH", "'T'HH:mm", "'T'HH:mm:ss", "'T'HHmm", "'T'HHmmss.FFF"]
+               select $"{day}{time}K",
+        ];
+        if (!DateTimeOffset.TryParseExact(
+            text.Replace(' ', 'T'), forms, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal,
+            out DateTimeOffset moment))
+        {
+            result.AddError($"--before: '{text}' is not a time; write 2027-03-01 or 2027-03-01T14:30");
+        }
+
+        return moment;
+    }
+
+    // A volume that fails does not stop the others, but nothing that needs it is started.
     private static async Task<List<RecoveryStep>> CarryOutAsync(RecoveryPlan plan, RepositorySession session)
     {
         List<RecoveryStep> steps = [];
         foreach (RecoveryStep step in plan.Steps)
         {
-            bool lacksVolumes = steps.Exists(one => one is { Kind: "volume", State: RecoveryStep.Failed });
-            if (step.State != RecoveryStep.Planned || (step.Kind != "volume" && lacksVolumes))
+            bool lacksVolumes = steps.Exists(one => one is { Kind: "volume", State: RecoveryStep.Failed } &&
+                step.Needs.Contains(one.Name, StringComparer.Ordinal));
+            if (step.State != RecoveryStep.Planned || lacksVolumes)
             {
                 steps.Add(step);
                 continue;
@@ -112,8 +150,8 @@ internal sealed class RecoverCommand
         var admin = new AdminSession(session.Parse, session.Output, session.Context, cluster, session.Ended);
         using BackupRepository repository = await session.OpenAsync();
         await repository.UnlockReadingAsync(session.Value(KeyFile), session.Ended);
-        RecoveryPlan plan = await session.AttendAsync(
-            "planning", repository, LockKind.Read, (_, _) => PlanAsync(admin, repository, selector));
+        RecoveryPlan plan = await session.AttendAsync("planning", repository, LockKind.Read,
+            (attendance, _) => PlanAsync(admin, repository, attendance, selector));
         bool hasWork = plan.Steps.Any(step => step.State == RecoveryStep.Planned) && !session.Value(_plan);
         if (hasWork)
         {
@@ -139,34 +177,43 @@ internal sealed class RecoverCommand
     }
 
     private async Task<RecoveryPlan> PlanAsync(
-        AdminSession session, BackupRepository repository, string? selector)
+        AdminSession session, BackupRepository repository, Attendance attendance, string? selector)
     {
         string suffix = session.Value(_suffix) is { } text ? $"-{text.TrimStart('-')}" : "";
         IReadOnlyList<VolumeView> volumes = await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended);
-        IReadOnlyList<string> all = await repository.BackupsAsync(session.Ended);
+        BackupCatalog catalog =
+            await BackupCatalog.ReadAsync(repository, session.Value(_before), session.Ended);
         string[] except = [.. (session.Value(_except) ?? []).SelectMany(word => word.Split(','))];
         string origin = SourceOptions.Backup(session, repository.Address, backup: "").Name;
         ChunkIndex stock = await repository.StockAsync(session.Ended);
         stock.TrustsArchive = true;
+        Dictionary<string, string> begun =
+            (from volume in volumes
+             let source = volume.Filling ?? volume.Origin ?? ""
+             where source.StartsWith(origin, StringComparison.Ordinal)
+             let backup = source[origin.Length..]
+             where catalog.All.Contains(backup, StringComparer.Ordinal)
+             where BackupNames.VolumeOf(backup) + suffix == volume.Name
+             select backup).ToDictionary(BackupNames.VolumeOf, StringComparer.Ordinal);
+
+        // After a takeover this cluster has backups there too, so a repetition keeps to the first choice.
+        string[] named = [.. (session.Parse.GetValue(_backups) ?? []).SelectMany(word => word.Split(','))];
+        string? cluster = session.Value(_cluster) ??
+            begun.Values.Select(catalog.ClusterOf).FirstOrDefault(known => known is not null && named is []);
+        catalog = cluster is null ? catalog : catalog.Only(cluster, begun.Values);
         var choice = new RecoveryChoice(
-            repository, new BackupNeeds(repository, stock), all, session.Context.Time, session.Ended)
+            repository, new BackupNeeds(repository, stock), catalog, attendance, session.Ended)
         {
-            Except = except,
-            Begun = (from volume in volumes
-                     let source = volume.Filling ?? volume.Origin ?? ""
-                     where source.StartsWith(origin, StringComparison.Ordinal)
-                     let backup = source[origin.Length..]
-                     where all.Contains(backup, StringComparer.Ordinal)
-                     where BackupNames.VolumeOf(backup) + suffix == volume.Name
-                     select backup).ToDictionary(BackupNames.VolumeOf, StringComparer.Ordinal),
+            Except = except, Suffix = suffix, Begun = begun,
         };
-        await (session.Parse.GetValue(_backups) is [_, ..] named
-            ? choice.NameAsync(named.SelectMany(word => word.Split(','))) : choice.ChooseAsync(selector));
+        await (named is [] ? choice.ChooseAsync(selector) : choice.NameAsync(named));
         Manifest[] chosen = [.. choice.Chosen];
         if (chosen.Length + choice.Lost.Count == 0)
         {
+            bool isChoosy =
+                (selector, session.Value(_cluster), session.Value(_before)) is not (null, null, null);
             throw new CommandException(ExitCode.NotFound,
-                $"{repository.Address} has no backups{(selector is null ? "" : " with these labels")}",
+                $"{repository.Address} has no backups{(isChoosy ? " that these options allow" : "")}",
                 $"see: qublk backup list {repository.Word}");
         }
 
@@ -174,7 +221,7 @@ internal sealed class RecoverCommand
             [.. chosen.Select(backup => VolumeStep(session, repository, backup, suffix, volumes))];
         if (suffix == "")
         {
-            var policies = new PolicySteps(session, repository, volumes, session.Value(_takeOver));
+            var policies = new PolicySteps(session, repository, catalog, volumes, session.Value(_takeOver));
             steps.AddRange(await policies.PlanAsync(chosen));
         }
 
@@ -186,15 +233,21 @@ internal sealed class RecoverCommand
         IReadOnlyList<VolumeView> volumes)
     {
         string name = RequestRules.Volume(backup.Source.Volume + suffix);
-        FillSource source =
-            SourceOptions.Backup(session, repository.Address, backup.Id) with { IsRecovery = true };
+
+        // The key's file may be a pipe, which cannot be read again.
+        FillSource source = SourceOptions.Backup(session, repository.Address, backup.Id) with
+        {
+            IsRecovery = true, SkipsSettings = session.Value(_noSettings),
+            OpenAsync = async () =>
+                await BackupImage.OpenAsync(repository, backup.Id, session.Context.Time, session.Ended),
+        };
         VolumeView? found = volumes.FirstOrDefault(one => one.Name == name);
         if (found is not null && (found.Filling ?? found.Origin) != source.Name)
         {
             throw new CommandException(ExitCode.Busy,
                 $"volume {name} exists already, and was not restored from {backup.Id}; nothing was done",
                 $"keep it with --except {backup.Source.Volume}, restore beside it with --suffix, or " +
-                "delete it first");
+                $"move it aside with {FillRun.AsideOf(name)}");
         }
 
         return new RecoveryStep("volume", name, $"{backup.Id}, {Sizes.Format(backup.SizeBytes)}",
@@ -208,7 +261,15 @@ internal sealed class RecoverCommand
                     Name = name, Replicas = session.Value(_replicas),
                     Settings = new() { Class = session.Value(_class) is "any" ? "" : session.Value(_class) },
                 };
-                _ = await new FillRun(session, wait, wanted, source).CreateAsync();
+                try
+                {
+                    _ = await new FillRun(session, wait, wanted, source).CreateAsync();
+                }
+                catch (CommandException damage) when (damage.Code == ExitCode.BadImage)
+                {
+                    // A read-only repository takes no note of it, so a repetition would choose the same.
+                    throw new DamageException($"{damage.Message}; {RecoveryChoice.EarlierThan(backup.Id)}");
+                }
             },
         };
     }

@@ -18,10 +18,13 @@ internal sealed record RecoveryStep(string Kind, string Name, string Description
     public string? Problem { get; init; }
 
     internal Func<Task>? RunAsync { get; init; }
+
+    /// <summary>The volumes without which it is not carried out.</summary>
+    internal IReadOnlyList<string> Needs { get; init; } = [];
 }
 
 /// <summary>The plan of 'backup recover', and later its result.</summary>
-/// <param name="Lost">The volumes of which no backup is whole and in a complete group.</param>
+/// <param name="Lost">The volumes for which no backup can be chosen.</param>
 internal sealed record RecoveryPlan(
     string Repository, IReadOnlyList<RecoveryStep> Steps, IReadOnlyList<string> Notes,
     IReadOnlyList<string> Lost)

@@ -33,6 +33,44 @@ internal static class BackupGroups
         ];
     }
 
+    /// <summary>
+    /// Joins the groups of each named schedule that are cut at one moment: all, or if they are too many,
+    /// those of one host. They stay apart in the repository, so that no deleted volume keeps the others' old
+    /// backups.
+    /// </summary>
+    public static IEnumerable<VolumeRecord[][]> ByMoment(IEnumerable<VolumeRecord[]> groups) =>
+        groups.GroupBy(group => (group[0].BackupSchedule!.Name, OwnerOf(group))).SelectMany(
+            schedule => Fits(schedule) ? Portions(schedule)
+                : schedule.GroupBy(HostOf, StringComparer.Ordinal).SelectMany(Portions));
+
+    private static string? OwnerOf(VolumeRecord[] group) =>
+        group[0].BackupSchedule!.Name is null ? group[0].Id : null;
+
+    private static string HostOf(VolumeRecord[] group) =>
+        group[0].Attachment is { IsTemporary: false } now ? $"node {now.Node}" : group[0].Id;
+
+    private static bool Fits(IEnumerable<VolumeRecord[]> groups) =>
+        groups.Sum(group => group.Length) <= SnapshotRequest.MaxVolumes;
+
+    // The disks of one guest have similar names, and so mostly stay together.
+    private static List<VolumeRecord[][]> Portions(IEnumerable<VolumeRecord[]> groups)
+    {
+        List<VolumeRecord[][]> portions = [];
+        foreach (VolumeRecord[] group in groups.OrderBy(group => group[0].Name, StringComparer.Ordinal))
+        {
+            if (portions is [.., var last] && Fits(last.Append(group)))
+            {
+                portions[^1] = [.. last, group];
+            }
+            else
+            {
+                portions.Add([group]);
+            }
+        }
+
+        return portions;
+    }
+
     // What the commands of a run and a prune get from a schedule, apart from its name.
     private static BackupScheduleRecord WorkOf(BackupScheduleRecord schedule) =>
         schedule with { Name = null, MinuteOfDay = 0, SinceMs = 0, Trial = null };

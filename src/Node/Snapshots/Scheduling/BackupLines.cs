@@ -9,9 +9,16 @@ internal static class BackupLines
     /// <param name="socket">The daemon's admin socket.</param>
     public static string[] Run(VolumeRecord[] group, BackupScheduleRecord schedule, string socket) =>
     [
-        .. Verb("run", string.Join(',', group.Select(volume => volume.Name)), schedule), "--socket", socket,
+        .. Verb("run", NamesOf(group), schedule), "--socket", socket,
         "--local", .. Option("--naming-key-file", schedule.NamingKeyFile),
         .. Flag("--freeze", schedule.Freezes), .. group.SelectMany(Owner),
+    ];
+
+    /// <summary>Makes backups of several groups at one moment.</summary>
+    public static string[] RunAll(VolumeRecord[][] groups, string socket) =>
+    [
+        .. Run([.. groups.SelectMany(group => group)], groups[0][0].BackupSchedule!, socket),
+        .. groups.SelectMany(group => Option("--group", NamesOf(group))),
     ];
 
     /// <summary>
@@ -51,6 +58,8 @@ internal static class BackupLines
     // The volume's name is refused if the repository has backups of another volume with that name.
     private static string NewestOf(VolumeRecord volume) =>
         ScheduleRules.LastGoodOf(volume)?.Id ?? volume.Name;
+
+    private static string NamesOf(VolumeRecord[] group) => string.Join(',', group.Select(one => one.Name));
 
     private static string[] Owner(VolumeRecord volume) =>
         ["--schedule", OwnerOf(volume.Id, volume.BackupSchedule!.Name, volume.BackupSchedule.Keep)];

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
@@ -60,27 +61,82 @@ internal sealed class BackupScheduler(
             return;
         }
 
-        List<VolumeRecord> unpruned = [];
+        List<(VolumeRecord[] Group, WorkResult Result)> unpruned = [];
         long began = time.GetTimestamp();
-        foreach (VolumeRecord[] group in groups.Where(group => NextOf(group)?.Work == BackupWork.Run)
-            .TakeWhile(_ => time.GetElapsedTime(began) < s_roundLimit))
+        foreach (VolumeRecord[][] moment in BackupGroups.ByMoment(groups).Select(DueOf)
+            .Where(due => due is not []).TakeWhile(_ => time.GetElapsedTime(began) < s_roundLimit))
         {
-            WorkResult? result = await WatchAsync(group, BackUpAsync, ending);
-            if (result is { Problem: null } && volume.BackupSchedule!.Keep is not null)
+            await foreach ((VolumeRecord[] group, WorkResult? result) in BackUpAllAsync(moment, ending))
             {
-                unpruned.AddRange(group);
-            }
-            else
-            {
-                await ReportAsync(group, work, result, ending);
+                if (result is { HasBackups: true } && volume.BackupSchedule!.Keep is not null)
+                {
+                    unpruned.Add((group, result));
+                }
+                else
+                {
+                    await ReportAsync(group, work, result, ending);
+                }
             }
         }
 
-        if (unpruned.Where(one => IsCurrent(one, metadata.State)).ToArray() is [_, ..] made)
+        VolumeRecord[] made =
+            [.. unpruned.SelectMany(one => one.Group).Where(one => IsCurrent(one, metadata.State))];
+        if (made is not [] && await WatchAsync(made, PruneAsync, ending) is { } pruned)
         {
-            await ReportAsync(made, work, await WatchAsync(made, PruneAsync, ending), ending);
+            foreach ((VolumeRecord[] group, WorkResult result) in unpruned)
+            {
+                await ReportAsync(
+                    [.. group.Intersect(made)], work,
+                    result with { Problem = result.Problem ?? pruned.Problem }, ending);
+            }
         }
     }
+
+    // The first retry takes all groups again, so that they have one moment after a passing fault. Further
+    // ones would displace the others' older backups.
+    private VolumeRecord[][] DueOf(VolumeRecord[][] moment)
+    {
+        VolumeRecord[][] due = [.. moment.Where(group => NextOf(group)?.Work == BackupWork.Run)];
+        return due.Any(group => group[0].Backups?.FailedRuns == 1) ? moment : due;
+    }
+
+    private async IAsyncEnumerable<(VolumeRecord[], WorkResult?)> BackUpAllAsync(
+        VolumeRecord[][] moment, [EnumeratorCancellation] CancellationToken ending)
+    {
+        if (moment is [var only])
+        {
+            yield return (only, await WatchAsync(only, BackUpAsync, ending));
+            yield break;
+        }
+
+        async Task<string?> RunAsync(VolumeRecord[] volumes, CancellationToken over) =>
+            (await context.RunAsync(BackupLines.RunAll(moment, context.Socket), over))?.Problem;
+        if (await WatchAsync([.. moment.SelectMany(group => group)], RunAsync, ending) is not { } together)
+        {
+            yield break;
+        }
+
+        // A failure is tried again. If that has not helped, more backups would only displace older ones.
+        string apart = $"but not at one moment with the others: {together.Problem}";
+        bool isNews = moment.DistinctBy(group => TimeOfNewest(group[0]), StringComparer.Ordinal).Count() == 1;
+        foreach (VolumeRecord[] group in moment)
+        {
+            if (together.Problem is null || group.All(HasNewBackup))
+            {
+                yield return (group, new(Problem: null));
+                continue;
+            }
+
+            WorkResult? alone = await WatchAsync(group, BackUpAsync, ending);
+            yield return (group, alone is not { Problem: null } ? alone : alone with
+            {
+                Problem = isNews ? $"the backup was made, {apart}" : null, Remark = $", {apart}",
+            });
+        }
+    }
+
+    private bool HasNewBackup(VolumeRecord before) =>
+        NewestOf(before, metadata.State)?.Backups?.LastGood is { } good && good != before.Backups?.LastGood;
 
     // The backups of a group have the same time in their names.
     private static string? TimeOfNewest(VolumeRecord volume) =>
@@ -122,14 +178,16 @@ internal sealed class BackupScheduler(
         foreach (VolumeRecord volume in volumes.Where(_ => ended is not null))
         {
             BackupScheduleRecord schedule = volume.BackupSchedule!;
-            string? newest =
-                NewestOf(volume, metadata.State) is { } now ? ScheduleRules.LastGoodOf(now)?.Id : null;
+            VolumeRecord? now = NewestOf(volume, metadata.State);
+            string? newest = now is null ? null : ScheduleRules.LastGoodOf(now)?.Id;
+            string? lost = work == BackupWork.Run ? now?.Backups?.LostIn(schedule.Repository) : null;
             var result = new BackupResultRecord(NowMs, schedule.Repository)
             {
-                Id = ended!.Problem is null ? newest : null,
+                Id = ended!.Problem is null ? newest : lost,
                 Problem = ended.Problem is { } problem ? ScheduleRules.Fitted(problem) : null,
             };
-            context.Tell(work == BackupWork.Trial ? NoteOfTrial(volume, result) : NoteOfRun(volume, result));
+            context.Tell(work == BackupWork.Trial
+                ? NoteOfTrial(volume, result) : NoteOfRun(volume, result, ended.Remark));
             await RecordAsync(
                 new RecordBackup(volume.Name, volume.Id, work, result) { Schedule = schedule.Name }, ending);
         }
@@ -139,14 +197,14 @@ internal sealed class BackupScheduler(
         state.Volume(volume.Name)?.ByBackupSchedule(state)
             .FirstOrDefault(one => one.BackupSchedule!.Name == volume.BackupSchedule!.Name);
 
-    private static ControlNote NoteOfRun(VolumeRecord volume, BackupResultRecord result)
+    private static ControlNote NoteOfRun(VolumeRecord volume, BackupResultRecord result, string? remark)
     {
         string what = $"the scheduled backup of volume {volume.Name} to {result.Repository}";
         if (result.Problem is not { } problem)
         {
             return volume.Backups is { LastFailure: not null } or { LastRun.Problem: not null }
-                ? new ControlNote(EventKinds.BackupResumed, volume.Name, $"{what} has succeeded again")
-                : new ControlNote(EventKinds.BackupDone, volume.Name, $"{what} is done");
+                ? new(EventKinds.BackupResumed, volume.Name, $"{what} has succeeded again{remark}")
+                : new ControlNote(EventKinds.BackupDone, volume.Name, $"{what} is done{remark}");
         }
 
         var next = DateTimeOffset.FromUnixTimeMilliseconds(
@@ -256,5 +314,12 @@ internal sealed class BackupScheduler(
             () => metadata.ExecuteAsync(record, ending), failure => failure is MetadataException, ending);
 
     /// <param name="Problem">Null if the work has succeeded.</param>
-    private sealed record WorkResult(string? Problem);
+    private sealed record WorkResult(string? Problem)
+    {
+        /// <summary>Stays true if a problem is added later.</summary>
+        public bool HasBackups { get; } = Problem is null;
+
+        /// <summary>Continues the event of a success.</summary>
+        public string? Remark { get; init; }
+    }
 }

@@ -75,8 +75,15 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
         // The backup of an old snapshot does not make the last good backup older.
         bool IsOutdone(VolumeRecord record) => work == BackupWork.Backup && made.Problem is null &&
             record.Backups?.LastGood is { } good && good.AtMs > made.AtMs && good.AtMs <= nowMs;
+        BackupResultRecord For(VolumeRecord record) =>
+            work == BackupWork.Trial || made.Problem is null || made.Id is not null ? made : made with
+            {
+                Id = (record.NamedBackups?.Values ?? []).Append(record.Backups)
+                    .Select(history => history?.LostIn(made.Repository)).FirstOrDefault(id => id is not null),
+            };
         return ChangeAsync(
-            volume, record => IsOutdone(record) ? null : new RecordBackup(volume, record.Id, work, made),
+            volume,
+            record => IsOutdone(record) ? null : new RecordBackup(volume, record.Id, work, For(record)),
             cancellationToken);
     }
 

@@ -10,6 +10,6 @@ internal sealed class PauselessTime : TimeProvider
 
     public override ITimer CreateTimer(
         TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
-        dueTime < TimeSpan.FromMinutes(1) ? base.CreateTimer(callback, state, TimeSpan.Zero, period)
+        dueTime < TimeSpan.FromSeconds(45) ? base.CreateTimer(callback, state, TimeSpan.Zero, period)
             : _limit = base.CreateTimer(callback, state, Timeout.InfiniteTimeSpan, period);
 }

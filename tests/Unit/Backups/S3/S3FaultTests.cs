@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using System.Text;
 using Ublk.Backups;
 using Ublk.Backups.S3;
+using Ublk.Testing;
 using Xunit;
 
 namespace Ublk.Tests.Unit.Backups.S3;
@@ -91,10 +92,29 @@ public sealed class S3FaultTests : IDisposable
     [Fact]
     public async Task AnUploadIsRepeatedWhole()
     {
-        Serve(Error(500, "InternalError"), Answer(200, ""));
+        Serve(Error(500, "InternalError"), Error(200, "InternalError"), Silence, Answer(200, ""));
         await _store.PutAsync("a", "bytes"u8.ToArray(), default);
-        Assert.Equal(2, _requests.Count);
+        Assert.Equal(4, _requests.Count);
         Assert.All(_requests, request => Assert.Matches("(?s)^PUT /bucket/p/a .*\nbytes$", request));
+    }
+
+    [Fact]
+    [Trait("Kind", "Integration")]
+    public async Task AStalledPackIsSentAgainWithinAMinute()
+    {
+        using IObjectStore store = ObjectStores.Open("s3://bucket/p", _file, TimeProvider.System);
+        Task upload = store.PutAsync("packs/a", new byte[16 << 20], default);
+        using TcpClient stalled = await _listener.AcceptTcpClientAsync();
+        Serve(Answer(200, ""));
+        await upload.WaitAsync(Wait.Limit);
+    }
+
+    [Fact]
+    public async Task AnObjectThatOnlyAReadFindsArchivedCountsAsDamaged()
+    {
+        Serve(Error(403, "InvalidObjectState"));
+        var damage = await Assert.ThrowsAsync<DamageException>(() => _store.GetAsync("a", default));
+        Assert.Contains("archive", damage.Message, StringComparison.Ordinal);
     }
 
     [Fact]
