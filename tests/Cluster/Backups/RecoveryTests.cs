@@ -23,7 +23,7 @@ public sealed class RecoveryTests
             string files = Path.GetDirectoryName(old.Alpha.Log)!;
             string naming = $"--naming-key-file {files}/naming";
             await old.Alpha.DoAsync($"backup init {files}/first --key-file {files}/key {naming}".Split(' '));
-            byte[] web = await BackUpUnderLoadAsync(old.Alpha, $"{files}/first", naming);
+            byte[] web = await BackUpUnderLoadAsync(old.Alpha, $"{files}/first", "db,log", naming);
             (await old.Alpha.TypeAsync("backup schedule clear --name app")).Done();
             Directory.Move($"{files}/first", $"{files}/moved");
             File.Delete($"{files}/naming");
@@ -50,6 +50,38 @@ public sealed class RecoveryTests
             Assert.Equal(3, Directory.GetDirectories($"{files}/moved/backups").Length);
             Assert.Equal(2, Directory.GetFiles($"{files}/moved/backups/db").Length);
         }));
+    }
+
+    [Fact]
+    public async Task AScheduleForAllTakesOneMomentThatARecoveryCanGoBackTo()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode node = cluster.Alpha;
+            string root = $"{Path.GetDirectoryName(node.Log)}/backups";
+            await node.DoAsync("backup", "init", root);
+            byte[] web = await BackUpUnderLoadAsync(node, root, "--all", key: "--json");
+            string moment = Path.GetFileName(Assert.Single(Directory.GetFiles($"{root}/backups/db")));
+            Assert.True(File.Exists($"{root}/backups/log/{moment}"));
+
+            await node.FillAsync("web", 8, seed: 2);
+            string later = (await node.DoAsync("backup", "run", root, "web", "--local", "--json"))
+                .Json.GetProperty("backup").GetString()!;
+            Assert.Contains(
+                "schedule app are not of one moment",
+                (await node.TypeAsync($"backup recover {root} --suffix old --plan")).Done().Output);
+            (await node.TypeAsync("backup schedule clear --name app")).Done();
+            await StepsAsync(node, $"backup recover {root} --suffix old --before {later.Split('/')[1]}");
+            AreSame(web, await node.BytesAsync("web-old"));
+            long lead = await CounterOfAsync(node, "db-old") - await CounterOfAsync(node, "log-old");
+            Assert.InRange(lead, 0, 1);
+
+            // A restore that meets damage tells the cluster.
+            Array.ForEach(Directory.GetFiles($"{root}/packs", "*", SearchOption.AllDirectories), File.Delete);
+            (await node.TypeAsync($"volume create new --from-backup {root}:log")).Refused(7);
+            Assert.Contains($"backup log/{moment} is damaged", (await node.TypeAsync("status")).Output);
+        });
     }
 
     [Fact]
@@ -128,7 +160,8 @@ public sealed class RecoveryTests
     }
 
     // A counter goes to db and then to log, while their schedule makes its first backup. Returns web's bytes.
-    private static async Task<byte[]> BackUpUnderLoadAsync(TestNode node, string repository, string key)
+    private static async Task<byte[]> BackUpUnderLoadAsync(
+        TestNode node, string repository, string scope, string key)
     {
         foreach (string name in (string[])[.. s_group, "web"])
         {
@@ -143,8 +176,8 @@ public sealed class RecoveryTests
         using NbdClient log = await NbdClient.ConnectAsync(node.SocketOf("log"), "log", default);
         async Task ScheduleAsync()
         {
-            (await node.TypeAsync($"backup schedule set {repository} db,log {key} --name app --every year " +
-                "--keep-last 1")).Done();
+            (await node.TypeAsync($"backup schedule set {repository} {scope} {key} --name app " +
+                "--every year --keep-last 1")).Done();
             await node.UntilLoggedAsync("the scheduled backup of volume log");
         }
 

@@ -37,7 +37,8 @@ public sealed class OriginTests
             }
 
             string why = source == sources[0] ? "it may be empty" : ", not from";
-            await alpha.TypeAdviceAsync(outcome.Refused(Busy, why).Error, "volume delete");
+            await alpha.TypeAdviceAsync(outcome.Refused(Busy, why).Error, "volume rename");
+            await alpha.DoAsync("volume", "delete", "new-old", "--yes", "--wait");
             await alpha.DoAsync(create);
             AreSame(bytes, await alpha.BytesAsync("new"));
 

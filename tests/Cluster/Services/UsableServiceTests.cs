@@ -140,6 +140,57 @@ public sealed class UsableServiceTests
     });
 
     [Fact]
+    public Task OnlyForceTakesAPausedServiceFromASilentHost() => ServiceCluster.RunAsync(async cluster =>
+    {
+        (await CreateAsync(cluster, "--volume wal --unit app")).Done();
+        await cluster.SettleAsync();
+        await cluster.Alpha.DoAsync("service", "pause", "web");
+        await cluster.Alpha.TerminateAsync();
+        foreach (string command in (string[])["resume web", "move web", "stop web", "delete web --yes"])
+        {
+            (await cluster.Beta.TypeAsync($"service {command}")).Refused(6, "its units may still run there");
+        }
+
+        (await cluster[cluster.Alpha].AskAsync("stop", "app")).Done();
+        await cluster.Beta.DoAsync("service", "move", "web", "--force");
+        await cluster.Beta.DoAsync("service", "resume", "web");
+        _ = await cluster.RunningElsewhereAsync(cluster.Alpha);
+    });
+
+    [Fact]
+    public Task ANewDaemonStartsNothingThatAPauseHasStopped() => ServiceCluster.RunAsync(async cluster =>
+    {
+        TestNode alpha = cluster.Alpha;
+        (await CreateAsync(cluster, "--unit app")).Done();
+        await alpha.DoAsync("service", "pause", "web");
+        (await cluster[alpha].AskAsync("stop", "app")).Done();
+        await alpha.TerminateAsync();
+        await alpha.StartAsync();
+        await alpha.UntilPrintedAsync("volume list", "healthy");
+        _ = await alpha.FindingAsync("data", "service-not-running");
+        _ = Assert.Single(cluster[alpha].Starts);
+        await alpha.DoAsync("service", "resume", "web");
+        Assert.True(await cluster[alpha].IsActiveAsync("app"));
+    });
+
+    [Fact]
+    public Task ThePartOfAnUmbrellaServiceIsChecked() => ServiceCluster.RunAsync(async cluster =>
+    {
+        foreach (TestNode node in cluster.All.Nodes)
+        {
+            await cluster[node].AddUnitAsync("db.service",
+                "[Unit]\nWants=part.service\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=true\n");
+            await cluster[node].AddUnitAsync(
+                "part.service", "[Unit]\nPartOf=db.service\n[Service]\nExecStart=sleep 1d\n");
+        }
+
+        (await CreateAsync(cluster, "--unit db")).Done();
+        await cluster.SettleAsync();
+        (await cluster[cluster.Alpha].AskAsync("kill", "part")).Done();
+        _ = await cluster.RunningElsewhereAsync(cluster.Alpha);
+    });
+
+    [Fact]
     public Task AStartAndAStopEndAtTheirLimits() => ServiceCluster.RunAsync(async cluster =>
     {
         (TestNode alpha, TestNode beta) = (cluster.Alpha, cluster.Beta);

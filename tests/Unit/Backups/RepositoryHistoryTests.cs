@@ -44,10 +44,34 @@ public sealed class RepositoryHistoryTests
         for (int round = 0; round < 6; round++)
         {
             await history.RunAsync();
-            history.Harm();
+            history.Harm([.. repository.Packs, .. repository.Chunks, .. repository.Files("backups")]);
             await history.CheckAsync(mayBeDamaged: true, withScript: true);
             await history.HealAsync();
         }
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task InAYearOfNightsNoDamageOutlastsAMonth(int seed)
+    {
+        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: seed == 2, format: 2);
+        var random = new Random(seed);
+        await using var history = new History(repository, random);
+        history.FillAndCalm();
+        for (int night = 0, harmed = 0; night < 365; night++)
+        {
+            // No run is killed near the end of a month, where it would put off the check.
+            await history.NightAsync(random.Next(8) == 0 && night - harmed < 20 ? random.Next(40) : null);
+            if (night - harmed == 29)
+            {
+                await history.RestoreNewestAsync();
+                history.Harm([repository.LargestPack]);
+                harmed = night;
+            }
+        }
+
+        Assert.InRange(history.DamagedPacks, 1, 12);
     }
 
     private sealed class History(TestRepository repository, Random random) : IAsyncDisposable
@@ -55,6 +79,17 @@ public sealed class RepositoryHistoryTests
         private readonly ChangingVolume _volume = new(SpreadVolume.InnerBytes - 8704) { RegionBytes = 4096 };
         private readonly Dictionary<string, byte[]> _contents = new(StringComparer.Ordinal);
         private int _prunes;
+        private bool _isCalm;
+
+        /// <summary>Those that the runs have found.</summary>
+        public int DamagedPacks { get; private set; }
+
+        // Large changes would soon replace a damaged pack anyway.
+        public void FillAndCalm()
+        {
+            _volume.Write(0, (int)_volume.SizeBytes, seed: 1);
+            _isCalm = true;
+        }
 
         public ValueTask DisposeAsync() => _volume.DisposeAsync();
 
@@ -66,7 +101,7 @@ public sealed class RepositoryHistoryTests
             }
 
             _contents[BackupNames.Of("db", repository.Next)] = [.. _volume.Bytes];
-            await repository.RunAsync(new SpreadVolume(_volume));
+            DamagedPacks += (await repository.RunAsync(new SpreadVolume(_volume))).DamagedPacks;
         }
 
         // Now and then a run reads all data, and so leaves checkpoints.
@@ -100,9 +135,39 @@ public sealed class RepositoryHistoryTests
             }
         }
 
-        public void Harm()
+        // A run, which may be killed at an operation, and a prune as that of a schedule.
+        public async Task NightAsync(int? lastOperation)
         {
-            string[] objects = [.. repository.Packs, .. repository.Chunks, .. repository.Files("backups")];
+            int operations = 0;
+            repository.Wrap = store => new WatchedStore(store, (_, _) =>
+            {
+                if (Interlocked.Increment(ref operations) > lastOperation)
+                {
+                    throw new KilledException();
+                }
+            });
+            Exception? failure = await Record.ExceptionAsync(RunAsync);
+            Assert.True(failure is null or KilledException, $"{failure}");
+            repository.Wrap = store => store;
+            Array.ForEach(repository.Files("locks"), File.Delete);
+            PruneReport pruned =
+                await repository.PruneAsync(new(null, new(Last: 2), [], TakesUnfinished: false));
+            foreach (string name in _contents.Keys.Except(pruned.Kept, StringComparer.Ordinal).ToArray())
+            {
+                _ = _contents.Remove(name);
+            }
+        }
+
+        public async Task RestoreNewestAsync()
+        {
+            string image = repository.PathOf("image"), name = _contents.Keys.Max(StringComparer.Ordinal)!;
+            (await repository.AskAsync("restore", [name, image, "--overwrite", .. repository.Key])).Is(0);
+            Assert.True(SpreadVolume.IsIn(image, _contents[name]), name);
+        }
+
+        public void Harm(IEnumerable<string> among)
+        {
+            string[] objects = [.. among];
             string path = objects[random.Next(objects.Length)];
             byte[] bytes = File.ReadAllBytes(path);
             int at = random.Next(bytes.Length);
@@ -159,9 +224,9 @@ public sealed class RepositoryHistoryTests
         private void Change()
         {
             int blocks = (int)_volume.SizeBytes / 512, start = random.Next(blocks);
-            int most = Math.Min(blocks - start, random.Next(4) == 0 ? 3000 : 30);
+            int most = Math.Min(blocks - start, random.Next(4) == 0 && !_isCalm ? 3000 : 30);
             (int offset, int length) = (start * 512, random.Next(1, most + 1) * 512);
-            switch (random.Next(20))
+            switch (_isCalm ? 5 : random.Next(20))
             {
                 case < 3:
                     _volume.Discard(offset, length);

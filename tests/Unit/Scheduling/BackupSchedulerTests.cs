@@ -201,6 +201,12 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         await PassAsync(s_day * 3, s_hour);
         Assert.StartsWith("the backup was made, but", Volume.Backups!.LastFailure!.Problem);
         Assert.False(ScheduleRules.IsOverdue(Volume, NowMs));
+        Assert.Equal(4, TimesOf("run").Length);
+
+        await PassAsync(s_hour * 16, s_hour);
+        _failing = null;
+        await PassAsync(s_hour, s_hour);
+        Assert.Equal((5, null), (TimesOf("run").Length, Volume.Backups!.LastFailure));
     }
 
     [Fact]

@@ -14,10 +14,15 @@ public sealed class MountFaultTests : ServiceLab
         await Alpha.DoAsync(
             "qublk volume create files --size 64M && qublk volume create pg --size 1G && " +
             "qublk volume attach pg && mkfs.xfs -q /run/qublk/devices/pg");
+        await Alpha.DoAsync(
+            "qublk service create pg --volume pg:/srv/pg --mount-options data=ordered 2>&1 | " +
+            "grep 'cannot mount the xfs of volume pg'");
         await StartAsync(
             "--volume pg:/srv/pg --volume files:/srv/files --mount-options noatime",
             $"--unit postgresql@17-main --address {Address}");
         await Alpha.DoAsync("findmnt -no OPTIONS /srv/files | grep nosuid,nodev,noatime");
+        await Alpha.DoAsync(
+            "qublk service set pg --mount-options logbufs=8 2>&1 | grep 'the ext4 of volume files'");
         await OtherDisksAreFoundAsync();
 
         await RecoverAsync();

@@ -101,13 +101,10 @@ internal sealed class BackupCatalog
     {
         string[] clusters =
         [
-            .. from name in All
-               let cluster = ClusterOf(name)
-               where cluster is not null
-               group name by cluster into own
-               let volumes = own.Select(BackupNames.VolumeOf).Distinct(StringComparer.Ordinal)
-               select $"\n  --from-cluster {own.Key}: {AdminTables.NamesOf([.. volumes])}, up to " +
-                   $"{own.Max(BackupNames.TimeOf):u}",
+            .. from own in All.GroupBy(ClusterOf, StringComparer.Ordinal)
+               where own.Key is not null
+               let volumes = AdminTables.NamesOf(own.Select(BackupNames.VolumeOf))
+               select $"\n  --from-cluster {own.Key}: {volumes}, up to {own.Max(BackupNames.TimeOf):u}",
         ];
         if (clusters.Length > 1)
         {

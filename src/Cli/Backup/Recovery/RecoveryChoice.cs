@@ -250,11 +250,13 @@ internal sealed class RecoveryChoice(
             }
         }
 
-        _notes.AddRange(
+        var uses =
             from backup in Chosen
             from schedule in BackedUpPolicies.Of(backup).Schedules
             where schedule is { Name: not null, Backups: not null }
-            group backup.Source.TakenAt by schedule.Name into times
+            select (schedule.Name, backup.Source.TakenAt);
+        _notes.AddRange(
+            from times in uses.GroupBy(use => use.Name, use => use.TakenAt, StringComparer.Ordinal)
             where times.Min() != times.Max()
             select $"The volumes of schedule {times.Key} are not of one moment, but from {times.Min():u} " +
                 $"to {times.Max():u}. If some belong together, choose a moment with --before.");

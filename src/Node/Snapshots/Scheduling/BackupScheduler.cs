@@ -22,6 +22,8 @@ internal sealed record BackupSchedulerContext(
 internal sealed class BackupScheduler(
     IClusterMetadata metadata, BackupSchedulerContext context, TimeProvider time)
 {
+    private const string NotPruned = "the backup was made, but the old ones were not deleted";
+
     // A child that hangs keeps all other volumes waiting, and must be gone before its own next run.
     private static readonly TimeSpan s_limit = TimeSpan.FromHours(20);
 
@@ -103,6 +105,17 @@ internal sealed class BackupScheduler(
     private async IAsyncEnumerable<(VolumeRecord[], WorkResult?)> BackUpAllAsync(
         VolumeRecord[][] moment, [EnumeratorCancellation] CancellationToken ending)
     {
+        if (moment.All(group => group.All(LacksOnlyPrune)))
+        {
+            foreach (VolumeRecord[] group in moment)
+            {
+                await ConfirmLastGoodAsync(group, ending);
+                yield return (group, new(Problem: null));
+            }
+
+            yield break;
+        }
+
         if (moment is [var only])
         {
             yield return (only, await WatchAsync(only, BackUpAsync, ending));
@@ -132,6 +145,23 @@ internal sealed class BackupScheduler(
             {
                 Problem = isNews ? $"the backup was made, {apart}" : null, Remark = $", {apart}",
             });
+        }
+    }
+
+    // Another backup in the same period would displace an older one.
+    private bool LacksOnlyPrune(VolumeRecord volume) =>
+        volume.Backups?.LastRun?.Problem?.StartsWith(NotPruned, StringComparison.Ordinal) == true &&
+        ScheduleRules.Believed(ScheduleRules.LastGoodOf(volume), NowMs) is { } good &&
+        NowMs < BackupTimetable.NextRunMs(volume.BackupSchedule!, good, failedRuns: 0);
+
+    // A failure is shown until a backup is recorded.
+    private async Task ConfirmLastGoodAsync(VolumeRecord[] group, CancellationToken ending)
+    {
+        foreach (VolumeRecord one in group.Select(one => NewestOf(one, metadata.State)).OfType<VolumeRecord>()
+            .Where(LacksOnlyPrune))
+        {
+            BackupResultRecord good = ScheduleRules.LastGoodOf(one)!;
+            await RecordAsync(new RecordBackup(one.Name, one.Id, BackupWork.Backup, good), ending);
         }
     }
 
@@ -266,7 +296,7 @@ internal sealed class BackupScheduler(
 
     private async Task<string?> PruneAsync(VolumeRecord[] volumes, CancellationToken over) =>
         await context.RunAsync(BackupLines.Prune(volumes, volumes[0].BackupSchedule!)!, over) is { } failure
-            ? $"the backup was made, but the old ones were not deleted: {failure.Problem}" : null;
+            ? $"{NotPruned}: {failure.Problem}" : null;
 
     private async Task<string?> TryRestoreAsync(VolumeRecord[] group, CancellationToken over)
     {
