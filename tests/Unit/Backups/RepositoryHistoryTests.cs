@@ -105,7 +105,8 @@ public sealed class RepositoryHistoryTests
         }
 
         // Now and then a run reads all data, and so leaves checkpoints.
-        public Task ForgetMarksAsync() => Task.FromResult(_volume.History += random.Next(3) == 0 ? 1u : 0);
+        public Task<ulong> ForgetMarksAsync() =>
+            Task.FromResult(_volume.History += random.Next(3) == 0 ? 1u : 0);
 
         public Task<PruneReport> PruneAsync() => repository.PruneAsync(
             new PruneRequest(null, new Retention(Last: 2), [], TakesUnfinished: ++_prunes % 4 == 0));
