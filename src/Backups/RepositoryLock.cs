@@ -240,9 +240,7 @@ internal sealed class RepositoryLock : IAsyncDisposable
             if (_name.Outlives(other, age, _time.GetElapsedTime(_firstSeen[found]), IsRunning))
             {
                 // A key that may not delete leaves a lock with each run.
-                Task deleting = mayDelete ? _store.DeleteAsync(found.Key, ended) : Task.CompletedTask;
-                await deleting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                mayDelete &= deleting.IsCompletedSuccessfully;
+                mayDelete = mayDelete && await TryDeleteAsync(found.Key, ended);
             }
             else if (_name.WaitsFor(other, age))
             {
@@ -251,6 +249,13 @@ internal sealed class RepositoryLock : IAsyncDisposable
         }
 
         return null;
+    }
+
+    private async Task<bool> TryDeleteAsync(string key, CancellationToken ended)
+    {
+        Task deleting = _store.DeleteAsync(key, ended);
+        await deleting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return deleting.IsCompletedSuccessfully;
     }
 
     private async Task KeepAsync()

@@ -160,9 +160,13 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
         RecordLossesAsync(repository, backups, "is damaged");
 
     /// <summary>The same if a failure is that of a damaged backup.</summary>
-    public Task RecordDamageAsync(Exception failure) =>
-        failure is DamageException { Loss: var (repository, backup) }
-            ? RecordDamageAsync(repository, [backup]) : Task.CompletedTask;
+    public async Task RecordDamageAsync(Exception failure)
+    {
+        if (failure is DamageException { Loss: var (repository, backup) })
+        {
+            await RecordDamageAsync(repository, [backup]);
+        }
+    }
 
     /// <summary>
     /// Tells the cluster, if one answers, which of the backups that it shows as the last good ones are lost.

@@ -22,6 +22,8 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
 
     private string Name => wanted.Name;
 
+    private RepositorySession Repository => new(session.Parse, session.Output, session.Ended);
+
     /// <summary>Refuses a volume that lacks its contents.</summary>
     public static void RequireFilled(VolumeView volume)
     {
@@ -105,8 +107,7 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
         catch (Exception failure) when (failure is OperationCanceledException || ExitCodes.Of(failure) is { })
         {
             string left = await AbandonAsync(volume.Id);
-            await new RepositorySession(session.Parse, session.Output, session.Ended)
-                .RecordDamageAsync(failure);
+            await Repository.RecordDamageAsync(failure);
             throw session.Ended.IsCancellationRequested
                 ? new CommandException(ExitCode.Interrupted, $"stopped; {left}")
                 : new CommandException(

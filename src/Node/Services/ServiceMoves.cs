@@ -55,7 +55,7 @@ internal sealed class ServiceMoves(ClusterAccess cluster)
 
         if (!request.IsForced)
         {
-            await RequireDaemonIfPausedAsync(name, "move", ended);
+            await RequireDaemonIfPausedAsync(name, stops: false, ended);
         }
 
         await DepartAsync(
@@ -71,15 +71,15 @@ internal sealed class ServiceMoves(ClusterAccess cluster)
     {
         if (!isForced)
         {
-            await RequireDaemonIfPausedAsync(name, "stop", ended);
+            await RequireDaemonIfPausedAsync(name, stops: true, ended);
         }
 
         await DepartAsync(name, new() { Stops = true, IsForced = isForced }, host => host is null, ended);
     }
 
     /// <summary>Paused units outlast their daemon, so they might run beside the next host's.</summary>
-    /// <param name="verb">The command that goes on by force.</param>
-    public async Task RequireDaemonIfPausedAsync(string name, string verb, CancellationToken ended)
+    /// <param name="stops">Whether the service is to stop, and not to move.</param>
+    public async Task RequireDaemonIfPausedAsync(string name, bool stops, CancellationToken ended)
     {
         ClusterState state = await cluster.Metadata.ReadAsync(ended);
         if (ServiceIn(state, name) is not { IsPaused: true, Definition.Units: [_, ..] } service ||
@@ -95,7 +95,8 @@ internal sealed class ServiceMoves(ClusterAccess cluster)
             throw CommandException.Unchanged(
                 $"service {name} is paused, and node {host.Name} does not answer, so its units may still " +
                 "run there",
-                $"start the daemon there; or, if they have stopped: qublk service {verb} {name} --force");
+                "start the daemon there; or, if they have stopped: " +
+                (stops ? $"qublk service stop {name} --force" : $"qublk service move {name} --force"));
         }
     }
 

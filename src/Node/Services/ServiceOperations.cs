@@ -105,7 +105,7 @@ internal sealed class ServiceOperations(ClusterAccess cluster, ServiceReservatio
     {
         if (!isPaused)
         {
-            await _moves.RequireDaemonIfPausedAsync(name, "move", ended);
+            await _moves.RequireDaemonIfPausedAsync(name, stops: false, ended);
         }
 
         await cluster.UpdateAsync(

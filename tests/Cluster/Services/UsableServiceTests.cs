@@ -184,7 +184,7 @@ public sealed class UsableServiceTests
                 "part.service", "[Unit]\nPartOf=db.service\n[Service]\nExecStart=sleep 1d\n");
         }
 
-        (await CreateAsync(cluster, "--unit db")).Done();
+        (await CreateAsync(cluster, "--volume wal --unit db")).Done();
         await cluster.SettleAsync();
         (await cluster[cluster.Alpha].AskAsync("kill", "part")).Done();
         _ = await cluster.RunningElsewhereAsync(cluster.Alpha);

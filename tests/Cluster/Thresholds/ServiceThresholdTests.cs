@@ -16,10 +16,10 @@ public sealed class ServiceThresholdTests
             "db.service", "[Service]\nExecStartPre=sleep 1d\nExecStart=sleep 1d\nTimeoutSec=infinity\n");
         await cluster[alpha].ChangeUnitAsync("ExecStop=sleep 1d\nTimeoutStopSec=infinity");
         (await alpha.TypeAsync("service create web --node alpha --volume data --unit app")).Done();
-        await cluster.SettleAsync();
 
         Task start = ExpiresAsync(
             "create wiki --node alpha --volume wal --unit db --no-wait", 600, "has not started within 10");
+        await cluster.SettleAsync();
         await ExpiresAsync("move web beta --no-wait", 120, "so app.service was killed");
         await start;
 

@@ -130,6 +130,8 @@ public sealed partial class AbiConstantTests
           SysIoUringSetup SYS_io_uring_setup
           SysIoUringEnter SYS_io_uring_enter
           SysIoUringRegister SYS_io_uring_register
+          SysFsOpen SYS_fsopen
+          SysFsConfig SYS_fsconfig
           SysPidfdOpen SYS_pidfd_open
           SysPidfdSendSignal SYS_pidfd_send_signal
           ReadOnly O_RDONLY

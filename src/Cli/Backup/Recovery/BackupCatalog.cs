@@ -44,10 +44,18 @@ internal sealed class BackupCatalog
         HashSet<string> clusters = new(StringComparer.Ordinal);
         foreach ((string name, Manifest head) in heads.ToArray())
         {
-            if (head.Source.Cluster is { } named && !clusters.Contains(named))
+            if (head.Source.Cluster is not { } named || clusters.Contains(named))
             {
-                _ = await repository.TryReadAsync(name, ended) is ({ }, _)
-                    ? clusters.Add(named) : heads.Remove(name);
+                continue;
+            }
+
+            if (await repository.TryReadAsync(name, ended) is ({ }, _))
+            {
+                _ = clusters.Add(named);
+            }
+            else
+            {
+                _ = heads.Remove(name);
             }
         }
 

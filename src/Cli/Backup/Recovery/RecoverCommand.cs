@@ -82,7 +82,8 @@ internal sealed class RecoverCommand
             [
                 "backup recover /mnt/backup --plan", "backup recover /mnt/backup --take-over",
                 "backup recover /mnt/backup db --suffix restored",
-            ])
+            ],
+            groups: [new("Choice of backups", ["--selector", "--except", "--before", "--from-cluster"])])
         {
             _backups, _selector, _except, _before, _cluster, _suffix, _replicas, _class, _noSettings,
             _takeOver, _plan, KeyFile, NamingKeyFile, AdminVerb.Yes, Wait,
