@@ -1,3 +1,4 @@
+using Ublk.Testing;
 using Ublk.Tests.Cluster.Services;
 using Ublk.Tests.Cluster.Snapshots;
 using Xunit;
@@ -26,10 +27,11 @@ public sealed class ServiceThresholdTests
         async Task ExpiresAsync(string command, int seconds, string text)
         {
             Task nearly = Task.Delay(TimeSpan.FromSeconds(seconds - 10));
-            (await alpha.TypeAsync($"service {command}")).Done();
+            Task<Outcome> typed = alpha.TypeAsync($"service {command}");
             await nearly;
             Assert.DoesNotContain(text, (await alpha.TypeAsync("events --since 1h")).Output);
             await alpha.UntilPrintedAsync("events --since 1h", text);
+            (await typed).Done();
         }
     });
 }
