@@ -34,12 +34,15 @@ public abstract class ServiceLab(params string[] pages) : IDisposable
 
     protected static string ShellIn(string directory) => $"cd {directory}; sleep 1d & shell=$!; cd";
 
-    private protected static async Task UntilAsync(InstallHost host, string command)
+    private protected async Task UntilAsync(InstallHost host, string command)
     {
         for (long start = Stopwatch.GetTimestamp(); (await host.TypeAsync(command)).Code != 0;)
         {
             if (Stopwatch.GetElapsedTime(start) > s_limit)
             {
+                // Their output goes to the test's log.
+                await Task.WhenAll(Lab.Hosts.Select(
+                    one => one.TypeAsync("uptime; journalctl --no-pager --lines 150")));
                 Assert.Fail($"{host.Name}: '{command}' does not succeed\n" +
                     (await host.TypeAsync("qublk status; qublk events --since 10m")).Output);
             }
