@@ -1,3 +1,4 @@
+using Ublk.Backups.Packs;
 using Ublk.Replication.Snapshots;
 
 namespace Ublk.Backups;
@@ -96,6 +97,17 @@ internal sealed class BackupImage : IFrozenImage
     public Task<IReadOnlyList<ByteRange>?> ChangedAsync(
         ChangeMark since, CancellationToken cancellationToken) =>
         Task.FromResult<IReadOnlyList<ByteRange>?>(since == Mark ? [] : null);
+
+    /// <summary>Lets a restored volume's first backup build on this one, if the repository takes writes.</summary>
+    /// <param name="mark">The moment at which that volume had exactly these bytes.</param>
+    public async Task BequeathAsync(ChangeMark mark, int blockBytes, CancellationToken ended)
+    {
+        if (Manifest.Layout is PackLayout && blockBytes == BlockBytes)
+        {
+            await new UnfinishedRuns(_repository).SaveCheckpointAsync(Manifest with { Mark = mark }, ended)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
 
     /// <summary>Lets prunes run from now on. If one deletes this backup, its reads fail.</summary>
     public async ValueTask UnlockAsync()

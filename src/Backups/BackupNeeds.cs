@@ -36,10 +36,10 @@ internal sealed class BackupNeeds(
     public async Task<JudgedBackup> JudgeAsync(Manifest manifest, CancellationToken ended)
     {
         List<Tally> tallies = await ReadAhead.SelectAsync(
-            manifest.Sections ?? [], BackupRepository.InFlight,
-            (one, _) => _sections.GetAsync(one.Index, () => CountAsync(one, manifest.SizeBytes, ended)),
+            manifest.Layout.Needs(repository, manifest.SizeBytes), BackupRepository.InFlight,
+            (list, _) => list.Index is { } shared
+                ? _sections.GetAsync(shared, () => CountAsync(list, ended)) : CountAsync(list, ended),
             ended).ToListAsync(ended);
-        tallies.Add(Count(manifest.Chunks.Select(chunk => chunk.Name)));
         if (tallies.Select(one => one.Unreadable).OfType<string>().FirstOrDefault() is { } unreadable)
         {
             return new(manifest.Id, manifest, $"an index cannot be read: {unreadable}", false);
@@ -47,7 +47,7 @@ internal sealed class BackupNeeds(
 
         (int lacking, int archived) = (tallies.Sum(one => one.Lacking), tallies.Sum(one => one.Archived));
         string lack = $"it lacks {lacking} of its {tallies.Sum(one => one.All)} " +
-            (manifest.Format == 1 ? "chunks" : "packs") +
+            manifest.Layout.ObjectsWord +
             (archived == 0 ? "" : $"; the store has moved {archived} of them to an archive class");
         return new(manifest.Id, manifest, lacking == 0 ? null : lack, true);
     }
@@ -82,9 +82,9 @@ internal sealed class BackupNeeds(
         return new Tally(all, lacking, archived);
     }
 
-    private async Task<Tally> CountAsync(SectionEntry entry, long sizeBytes, CancellationToken ended)
+    private async Task<Tally> CountAsync(ObjectList list, CancellationToken ended)
     {
-        Tally index = Count([entry.Index.Holder]);
+        Tally index = Count(list.Index is { } blob ? [blob.Holder] : []);
         if (index.Archived > 0)
         {
             return index with { Unreadable = "the store has moved it to an archive class" };
@@ -92,8 +92,7 @@ internal sealed class BackupNeeds(
 
         try
         {
-            SectionIndex section = await repository.ReadSectionAsync(entry, sizeBytes, ended);
-            return Count(section.Packs.Append(entry.Index.Holder));
+            return Count(await list.ReadAsync(ended));
         }
         catch (DamageException damage)
         {

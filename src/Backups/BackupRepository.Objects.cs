@@ -48,6 +48,39 @@ internal sealed partial class BackupRepository
         ? Store.PutAsync($"{Damaged}{name}", ReadOnlyMemory<byte>.Empty, ended)
         : Store.DeleteAsync($"{Damaged}{name}", ended);
 
+    /// <summary>Awaits a read, and notes for the next run if it finds damage that no listing shows.</summary>
+    public async Task<T> NotingAsync<T>(Task<T> reading, CancellationToken ended)
+    {
+        try
+        {
+            return await reading;
+        }
+        catch (DamageException damage) when (damage is { IsPresent: true, Holder: { } holder })
+        {
+            // A read-only repository takes no note, and no run either.
+            await NoteAsync(holder, isDamaged: true, ended)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Store.FlushAsync(ended).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw;
+        }
+    }
+
+    /// <summary>Reads a pack or a chunk within the limit on bandwidth; null if it does not exist.</summary>
+    /// <param name="expectedBytes">About how much that is.</param>
+    public async Task<byte[]?> GetDataAsync(
+        string key, ByteRange? part, int expectedBytes, CancellationToken ended)
+    {
+        await (Bandwidth?.PayAsync(expectedBytes, ended) ?? Task.CompletedTask);
+        return await Store.GetAsync(key, part, ended);
+    }
+
+    /// <summary>Stores a pack within the limit on bandwidth.</summary>
+    public async Task PutPackAsync(ChunkName name, ReadOnlyMemory<byte> bytes, CancellationToken ended)
+    {
+        await (Bandwidth?.PayAsync(bytes.Length, ended) ?? Task.CompletedTask);
+        await Store.PutAsync(KeyOf(name, isPack: true), bytes, ended);
+    }
+
     public string KeyOf(ChunkName name, bool isPack)
     {
         (string folder, string text) = (isPack ? Packs : Chunks, name.ToString());
@@ -56,9 +89,8 @@ internal sealed partial class BackupRepository
 
     public ChunkName NameOf(ReadOnlySpan<byte> plain) => _codec.NameOf(plain);
 
-    public byte[] Encode(ReadOnlySpan<byte> plain) => _codec.Encode(plain);
-
-    public NewBlob EncodeData(ReadOnlySpan<byte> plain) => new(NameOf(plain), plain.Length, Encode(plain));
+    public NewBlob EncodeData(ReadOnlySpan<byte> plain) =>
+        new(NameOf(plain), plain.Length, _codec.Encode(plain));
 
     public NewBlob EncodeIndex(ReadOnlySpan<byte> text) =>
         new(_indexCodec.NameOf(text), text.Length, _indexCodec.Encode(text));
@@ -85,7 +117,8 @@ internal sealed partial class BackupRepository
         ByteRange? part = blob.IsChunk ? null : new ByteRange(blob.OffsetBytes, blob.StoredBytes);
         try
         {
-            if (await Store.GetAsync(key, part, ended) is { } stored)
+            if (await GetDataAsync(key, part, blob.IsChunk ? blob.PlainBytes : blob.StoredBytes, ended)
+                is { } stored)
             {
                 codec.Decode(blob.Name, stored, plain.Span);
                 return parse(plain);

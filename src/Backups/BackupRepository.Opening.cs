@@ -93,13 +93,15 @@ internal sealed partial class BackupRepository
     public static Task ChoosePlainAsync(IObjectStore store, RepositoryConfig config) =>
         PutTwiceAsync(store, ConfigKey, (config with { IsPlainByChoice = true }).ToFile());
 
-    /// <summary>Makes later runs write the newest format. It can be repeated after an interruption.</summary>
+    /// <summary>Admits backups of the newest format. It can be repeated after an interruption.</summary>
     public async Task UpgradeAsync()
     {
         // The script must be able to restore the first backup of that format.
         await PutScriptAsync(Store);
         await Store.FlushAsync(CancellationToken.None);
-        await PutTwiceAsync(Store, ConfigKey, (Config with { Format = CheckedText.NewestFormat }).ToFile());
+        RepositoryConfig upgraded = Config with { Format = CheckedText.NewestFormat };
+        await PutTwiceAsync(Store, ConfigKey, upgraded.ToFile());
+        Config = upgraded;
     }
 
     /// <summary>Reads keys that an operator has named; what is wrong with them is a usage error.</summary>

@@ -38,7 +38,10 @@ internal sealed partial class BackupRepository : IDisposable
 
     public IObjectStore Store { get; }
 
-    public RepositoryConfig Config { get; }
+    public RepositoryConfig Config { get; private set; }
+
+    /// <summary>Limits the traffic of packs and chunks, in both directions together; null for none.</summary>
+    public BandwidthLimit? Bandwidth { get; set; }
 
     public string Address => Store.Address;
 

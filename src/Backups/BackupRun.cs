@@ -32,7 +32,7 @@ internal sealed record RunReport
     /// <summary>Read from the volume.</summary>
     public required long ReadBytes { get; init; }
 
-    /// <summary>The size of the new chunks or packs.</summary>
+    /// <summary>The size of the new packs.</summary>
     public required long StoredBytes { get; init; }
 
     /// <summary>Their number.</summary>
@@ -49,8 +49,8 @@ internal sealed record RunReport
 
     public required double Seconds { get; init; }
 
-    /// <summary>The repository's format.</summary>
-    public required int Format { get; init; }
+    /// <summary>The backup's format.</summary>
+    public int Format { get; } = CheckedText.NewestFormat;
 
     /// <summary>For a group, the backups of its other volumes; else null.</summary>
     public IReadOnlyList<RunReport>? Others { get; init; }
@@ -98,6 +98,7 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
     public async Task<IReadOnlyList<RunReport>> RunAsync(
         IReadOnlyList<BackupInput> inputs, CancellationToken ended)
     {
+        await UpgradeAsync();
         VolumeId[] volumes = [.. inputs.Select(input => input.Image.Mark.Volume)];
         _hasLeftovers = await _unfinished.BeginAsync(volumes, ended);
         ChunkIndex stock = await repository.StockAsync(ended);
@@ -116,7 +117,7 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
             using var transfer = new BackupTransfer(
                 repository, held, stock, image, part => attendance.Progress((before + part) / inputs.Count));
             made.Add(await StoreAsync(transfer, source with { Group = group }, ended));
-            if (made.Count < inputs.Count && made[^1] is ({ Format: > 1 } whole, { Parent: null }))
+            if (made.Count < inputs.Count && made[^1] is (var whole, { Parent: null }))
             {
                 await _unfinished.SaveCheckpointAsync(whole, ended);
             }
@@ -136,6 +137,18 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
             one => one.Report with { IsProtected = Protects || spared.Contains(one.Manifest.Id) });
     }
 
+    // The lock of a run is enough: it keeps the prunes of older programs away, and their runs do no harm.
+    private async Task UpgradeAsync()
+    {
+        if (repository.Config.Format < CheckedText.NewestFormat)
+        {
+            await repository.UpgradeAsync();
+            attendance.Warn(
+                $"{repository.Address} has format {CheckedText.NewestFormat} now, which releases before " +
+                "0.5 refuse. Its backups stay, and each volume's next one stores all its data again");
+        }
+    }
+
     private async Task<(Manifest, RunReport)> StoreAsync(
         BackupTransfer transfer, BackupSource source, CancellationToken ended)
     {
@@ -143,7 +156,7 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         IFrozenImage image = transfer.Image;
         (Increment? last, string? whyFull) = Rewrites ? default : await FindParentAsync(image, source, ended);
         var check = new PackCheck(repository, transfer, attendance, CheckLimit);
-        int damaged = last is null ? 0 : await check.RunAsync(last.Parent, source.TakenAt, ended);
+        int damaged = last is null ? 0 : await check.RunAsync(last, source.TakenAt, ended);
         if (damaged > 0)
         {
             await OnDamaged(last!.Parent.Id);
@@ -151,15 +164,10 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
 
         Increment? since = ReadsAll ? null : last;
         whyFull = ReadsAll || Rewrites ? "that was asked for" : whyFull;
-        var manifest = new Manifest(source, image.SizeBytes, image.BlockBytes, image.Mark, []);
+        var manifest = new Manifest(source, image.SizeBytes, image.BlockBytes, image.Mark, PackLayout.Empty);
         try
         {
-            manifest = repository.Config.Format > 1 ? await StorePacksAsync(transfer, manifest, since, ended)
-                : manifest with
-                {
-                    Chunks = await new ChunkedWriter(repository, transfer)
-                        .StoreAsync(source.Volume, await image.DataAsync(ended), since, ended),
-                };
+            manifest = await StorePacksAsync(transfer, manifest, since, ended);
         }
         catch
         {
@@ -177,40 +185,32 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         return (manifest, new RunReport
         {
             Repository = repository.Address, Backup = manifest.Id, TakenAt = source.TakenAt,
-            Parent = since?.Parent.Id, WhyFull = whyFull, SizeBytes = image.SizeBytes,
-            DataBytes = manifest.DataBytes, ReadBytes = transfer.ReadBytes,
+            Parent = whyFull is null ? since!.Parent.Id : null, WhyFull = whyFull,
+            SizeBytes = image.SizeBytes, DataBytes = manifest.Layout.DataBytes, ReadBytes = transfer.ReadBytes,
             StoredBytes = transfer.StoredBytes, StoredChunks = transfer.Stored.Count,
             MendedChunks = mended.Length, CheckedBytes = check.ReadBytes, DamagedPacks = damaged,
             IsProtected = false,
             Seconds = Math.Round(attendance.Time.GetElapsedTime(began).TotalSeconds, 3),
-            Format = manifest.Format,
         });
     }
 
     private async Task<Manifest> StorePacksAsync(
         BackupTransfer transfer, Manifest head, Increment? since, CancellationToken ended)
     {
-        IFrozenImage image = transfer.Image;
-        if (since is null && !ReadsAll && !Rewrites)
-        {
-            Manifest? part = await _unfinished.CheckpointOfAsync(image.Mark.Volume, ended);
-            since = await IncrementOfAsync(image, part, ended);
-        }
-
         var checkpoints = new Checkpoints(
             _unfinished, head, since?.Parent.SizeBytes ?? 0, CheckpointPause, attendance.Time);
         IReadOnlyList<SectionEntry> sections = await new PackedWriter(repository, transfer, checkpoints)
-            .StoreAsync(await image.DataAsync(ended), since, ended);
+            .StoreAsync(await transfer.Image.DataAsync(ended), since, ended);
 
         // The section of a checkpoint has an index that no backup needs.
         _hasLeftovers |= checkpoints.HasSaved;
-        return head with { Sections = sections };
+        return head with { Layout = new PackLayout(sections) };
     }
 
-    private async Task<Increment?> IncrementOfAsync(
+    private static async Task<Increment?> IncrementOfAsync(
         IFrozenImage image, Manifest? parent, CancellationToken ended) =>
-        parent?.Format == repository.Config.Format && parent.SizeBytes <= image.SizeBytes &&
-        await image.ChangedAsync(parent.Mark, ended) is { } changed ? new Increment(parent, changed) : null;
+        parent is { Layout: PackLayout layout } && parent.SizeBytes <= image.SizeBytes &&
+        await image.ChangedAsync(parent.Mark, ended) is { } changed ? new(parent, layout, changed) : null;
 
     private async Task<(Increment? Since, string? WhyFull)> FindParentAsync(
         IFrozenImage image, BackupSource source, CancellationToken ended)
@@ -227,10 +227,14 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
             whyFull ??= WhyUnusable(name, parent, problem, image);
         }
 
-        return (null, whyFull ?? "it is the first backup of this volume here");
+        // A checkpoint is an interrupted run, or the backup from which the volume was restored.
+        Increment? known = await IncrementOfAsync(
+            image, await _unfinished.CheckpointOfAsync(image.Mark.Volume, ended), ended);
+        bool isBackup = known is not null && await repository.ReadHeadAsync(known.Parent.Id, ended) is not null;
+        return (known, isBackup ? null : whyFull ?? "it is the first backup of this volume here");
     }
 
-    private string WhyUnusable(string name, Manifest? parent, string? problem, IFrozenImage image)
+    private static string WhyUnusable(string name, Manifest? parent, string? problem, IFrozenImage image)
     {
         if (parent is null)
         {
@@ -242,8 +246,8 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
             return $"{name} is of another volume with this name";
         }
 
-        return parent.Format == repository.Config.Format
-            ? $"the volume cannot tell what has changed since {name}" : $"{name} has format {parent.Format}";
+        return parent.Layout is PackLayout ? $"the volume cannot tell what has changed since {name}"
+            : $"{name} has format {parent.Layout.Format}";
     }
 
     private async IAsyncEnumerable<string> ParentsAsync(

@@ -1,9 +1,10 @@
+using Ublk.Backups.Packs;
 using Ublk.Replication.Snapshots;
 
 namespace Ublk.Backups;
 
 /// <summary>An earlier backup, and what has changed since.</summary>
-internal sealed record Increment(Manifest Parent, IReadOnlyList<ByteRange> Changed);
+internal sealed record Increment(Manifest Parent, PackLayout Layout, IReadOnlyList<ByteRange> Changed);
 
 /// <summary>Does and counts the reads and uploads of one backup. Thread-safe.</summary>
 /// <param name="stock">What the repository had when the run began.</param>
@@ -56,10 +57,9 @@ internal sealed class BackupTransfer(
         }
     }
 
-    public async Task PutAsync(
-        ChunkName name, bool isPack, ReadOnlyMemory<byte> bytes, CancellationToken ended)
+    public async Task PutAsync(ChunkName pack, ReadOnlyMemory<byte> bytes, CancellationToken ended)
     {
-        await repository.Store.PutAsync(repository.KeyOf(name, isPack), bytes, ended);
+        await repository.PutPackAsync(pack, bytes, ended);
         _ = Interlocked.Add(ref _storedBytes, bytes.Length);
     }
 

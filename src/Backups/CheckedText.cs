@@ -30,7 +30,7 @@ internal delegate void LineReader(ReadOnlySpan<char> key, ReadOnlySpan<char> val
 /// </summary>
 internal static class CheckedText
 {
-    /// <summary>The newest format, which a new repository gets. All earlier ones stay in use.</summary>
+    /// <summary>The newest format, which every run writes. All earlier ones stay readable.</summary>
     public const int NewestFormat = 2;
 
     private const string SumKey = "sha256 ";
@@ -38,10 +38,9 @@ internal static class CheckedText
     private const int MaxLineBytes = 1024;
 
     public static ReadOnlyMemory<byte> Write(
-        string kind, int format, IEnumerable<string> lines, NamingKey? key = null,
-        int expectedBytes = MaxLineBytes)
+        string kind, int format, IEnumerable<string> lines, NamingKey? key = null)
     {
-        var text = new ArrayBufferWriter<byte>(expectedBytes);
+        var text = new ArrayBufferWriter<byte>(MaxLineBytes);
         foreach (string line in lines.Prepend($"{kind} {format}"))
         {
             _ = Encoding.UTF8.GetBytes(line, text);

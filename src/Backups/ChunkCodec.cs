@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.Collections.Concurrent;
+using System.IO.Compression;
 using Ublk.Backups.Age;
-using ZstdSharp;
 
 namespace Ublk.Backups;
 
@@ -13,28 +13,31 @@ internal sealed class ChunkCodec(
     IReadOnlyList<AgeRecipient> recipients, NamingKey? namingKey, IReadOnlyList<AgeIdentity> identities)
     : IDisposable
 {
-    private const int Level = 3;
+    // Level 3, the default of zstd, saves a tenth of the bytes, but takes two to five times as long.
+    private const int Level = 1;
 
     // Each has tables of a MiB or more, which are too dear to make for every chunk.
-    private readonly ConcurrentQueue<Compressor> _compressors = new();
-    private readonly ConcurrentQueue<Decompressor> _decompressors = new();
+    private readonly ConcurrentQueue<ZstandardEncoder> _encoders = new();
+    private readonly ConcurrentQueue<ZstandardDecoder> _decoders = new();
 
     public ChunkName NameOf(ReadOnlySpan<byte> plain) => ChunkName.Of(plain, namingKey);
 
     public byte[] Encode(ReadOnlySpan<byte> plain)
     {
         using IMemoryOwner<byte> room =
-            MemoryPool<byte>.Shared.Rent(Compressor.GetCompressBound(plain.Length));
-        Compressor compressor = _compressors.TryDequeue(out Compressor? idle) ? idle : new Compressor(Level);
-        try
+            MemoryPool<byte>.Shared.Rent((int)ZstandardEncoder.GetMaxCompressedLength(plain.Length));
+        ZstandardEncoder encoder = _encoders.TryDequeue(out ZstandardEncoder? idle) ? idle : new(Level);
+        OperationStatus status =
+            encoder.Compress(plain, room.Memory.Span, out _, out int length, isFinalBlock: true);
+        encoder.Reset();
+        _encoders.Enqueue(encoder);
+        if (status != OperationStatus.Done)
         {
-            Span<byte> packed = room.Memory.Span[..compressor.Wrap(plain, room.Memory.Span)];
-            return recipients.Count == 0 ? packed.ToArray() : AgeFile.Encrypt(packed, recipients);
+            throw new IOException($"zstd cannot compress {plain.Length} bytes: {status}");
         }
-        finally
-        {
-            _compressors.Enqueue(compressor);
-        }
+
+        Span<byte> packed = room.Memory.Span[..length];
+        return recipients.Count == 0 ? packed.ToArray() : AgeFile.Encrypt(packed, recipients);
     }
 
     /// <summary>Unpacks an object, and checks it against its name.</summary>
@@ -42,35 +45,51 @@ internal sealed class ChunkCodec(
     /// <exception cref="DamageException">It is not that chunk.</exception>
     public void Decode(ChunkName name, ReadOnlySpan<byte> stored, Span<byte> plain)
     {
-        Decompressor decompressor = _decompressors.TryDequeue(out Decompressor? idle) ? idle : new();
+        bool isPlain = recipients.Count == 0;
+        using IMemoryOwner<byte> room = MemoryPool<byte>.Shared.Rent(isPlain ? 0 : stored.Length);
         try
         {
-            int length = decompressor.Unwrap(
-                recipients.Count == 0 ? stored : AgeFile.Decrypt(stored, identities), plain);
-            if (length != plain.Length || NameOf(plain) != name)
-            {
-                throw new DamageException("its bytes do not match its name");
-            }
-        }
-        catch (ZstdException)
-        {
-            throw new DamageException("it cannot be decompressed");
+            Decompress(isPlain ? stored : AgeFile.Decrypt(stored, identities, room.Memory.Span), plain);
         }
         catch (AgeException)
         {
             throw new DamageException("it cannot be decrypted");
         }
-        finally
+
+        if (NameOf(plain) != name)
         {
-            _decompressors.Enqueue(decompressor);
+            throw new DamageException("its bytes do not match its name");
         }
     }
 
     public void Dispose()
     {
-        foreach (IDisposable idle in _compressors.Concat<IDisposable>(_decompressors))
+        foreach (IDisposable idle in _encoders.Concat<IDisposable>(_decoders))
         {
             idle.Dispose();
+        }
+    }
+
+    private void Decompress(ReadOnlySpan<byte> packed, Span<byte> plain)
+    {
+        ZstandardDecoder decoder = _decoders.TryDequeue(out ZstandardDecoder? idle) ? idle : new();
+        bool isWhole;
+        try
+        {
+            isWhole = decoder.Decompress(packed, plain, out int read, out int written) == OperationStatus.Done &&
+                read == packed.Length && written == plain.Length;
+        }
+        catch (Exception failure) when (failure is IOException or InvalidDataException)
+        {
+            // A damaged header may ask for a huge window, or for a dictionary.
+            isWhole = false;
+        }
+
+        decoder.Reset();
+        _decoders.Enqueue(decoder);
+        if (!isWhole)
+        {
+            throw new DamageException("it cannot be decompressed");
         }
     }
 }

@@ -1,20 +1,9 @@
 using System.Text;
+using Ublk.Backups.Chunks;
 using Ublk.Backups.Packs;
 using Ublk.Replication.Snapshots;
 
 namespace Ublk.Backups;
-
-/// <summary>A chunk of an image.</summary>
-/// <param name="Number">Its offset in MiB.</param>
-internal readonly record struct ChunkEntry(long Number, ChunkName Name)
-{
-    public long OffsetBytes => Number * Manifest.ChunkBytes;
-}
-
-/// <summary>A section of an image that has data.</summary>
-/// <param name="DataBytes">The whole MiB that have data.</param>
-/// <param name="Index">Its <see cref="SectionIndex"/>.</param>
-internal sealed record SectionEntry(long Number, long DataBytes, Blob Index);
 
 /// <summary>What a backup holds.</summary>
 /// <param name="TakenAt">The moment.</param>
@@ -48,21 +37,15 @@ internal sealed record BackupSource(
 }
 
 /// <summary>One backup. It lists all of its chunks or sections, so it needs no other manifest.</summary>
-/// <param name="Chunks">Its data in format 1; else empty.</param>
 internal sealed record Manifest(
-    BackupSource Source, long SizeBytes, int BlockBytes, ChangeMark Mark, IReadOnlyList<ChunkEntry> Chunks)
+    BackupSource Source, long SizeBytes, int BlockBytes, ChangeMark Mark, IBackupLayout Layout)
 {
     /// <summary>As large as a region, so that an increment reads only the regions that changed.</summary>
     public const int ChunkBytes = 1 << 20;
 
-    /// <summary>The most chunks with data in format 1; a manifest has to fit into one array.</summary>
-    public const int MaxChunks = 16 << 20;
-
     /// <summary>Enough of nearly every file for <see cref="ParseHead"/>.</summary>
     public const int HeadBytes = 4096;
 
-    // An offset of up to 10 digits, a blank, a name and the line's end.
-    private const int ChunkLineBytes = 12 + ChunkName.Digits;
     private const string Kind = "qublk-backup";
 
     // Released programs refuse a line above 1024 bytes.
@@ -70,17 +53,8 @@ internal sealed record Manifest(
 
     public string Id => BackupNames.Of(Source.Volume, Source.TakenAt);
 
-    /// <summary>Its data in format 2, in ascending order; else null.</summary>
-    public IReadOnlyList<SectionEntry>? Sections { get; init; }
-
-    public int Format => Sections is null ? 1 : 2;
-
     /// <summary>The volume's labels.</summary>
     public IReadOnlyDictionary<string, string> Labels => LabelsOf(Source.Settings);
-
-    /// <summary>The bytes of all whole MiB that are not holes.</summary>
-    public long DataBytes =>
-        Sections?.Sum(section => section.DataBytes) ?? Chunks.Sum(chunk => (long)LengthOf(chunk.Number));
 
     /// <summary>The length of a chunk; the last one of an image may be short.</summary>
     public static int LengthOf(long number, long sizeBytes) =>
@@ -129,7 +103,8 @@ internal sealed record Manifest(
 
         return head with
         {
-            Chunks = chunks, Sections = format == 1 ? null : SectionsOf(fields["section"], head.SizeBytes),
+            Layout = format == 1 ? new ChunkLayout(chunks, head.SizeBytes)
+                : new PackLayout(SectionsOf(fields["section"], head.SizeBytes)),
         };
     }
 
@@ -155,12 +130,8 @@ internal sealed record Manifest(
         return null;
     }
 
-    public int LengthOf(long number) => LengthOf(number, SizeBytes);
-
-    /// <summary>Null for a section without data.</summary>
-    public SectionEntry? SectionAt(long number) => SortedLists.Find(Sections!, one => one.Number, number);
-
-    public ReadOnlyMemory<byte> ToFile(NamingKey? key = null) => CheckedText.Write(Kind, Format, ((string[])
+    /// <summary>The file of a new backup, which has the newest format.</summary>
+    public ReadOnlyMemory<byte> ToFile(NamingKey? key = null) => CheckedText.Write(Kind, Layout.Format,
     [
         $"volume {Source.Volume}", $"taken {BackupNames.TextOf(Source.TakenAt)}",
         .. Source.Snapshot is { } snapshot ? [$"snapshot {snapshot}"] : Array.Empty<string>(),
@@ -171,9 +142,8 @@ internal sealed record Manifest(
         .. Source.Group.Select(volume => $"member {volume}"),
         .. (Source.Policies ?? "").Chunk(PoliciesPerLine)
             .Select(part => $"policies {new string(part)}"),
-        .. (Sections ?? []).Select(one => $"section {one.Number} {one.DataBytes} {one.Index}"),
-    ]).Concat(Chunks.Select(chunk => $"{chunk.Number} {chunk.Name}")),
-        key, HeadBytes + (Chunks.Count * ChunkLineBytes));
+        .. ((PackLayout)Layout).Sections.Select(one => $"section {one.Number} {one.DataBytes} {one.Index}"),
+    ], key);
 
     private static ILookup<string, string> FieldsOf(List<(string Key, string Value)> lines) =>
         lines.ToLookup(line => line.Key, line => line.Value, StringComparer.Ordinal);
@@ -199,7 +169,7 @@ internal sealed record Manifest(
             Policies = fields.Contains("policies") ? string.Concat(fields["policies"]) : null,
         };
         return ChangeMark.TryParse(Field("mark"), out ChangeMark mark)
-            ? new Manifest(source, size, (int)block, mark, []) : throw Bad("mark");
+            ? new Manifest(source, size, (int)block, mark, PackLayout.Empty) : throw Bad("mark");
     }
 
     private static List<SectionEntry> SectionsOf(IEnumerable<string> lines, long sizeBytes)

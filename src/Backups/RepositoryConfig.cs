@@ -15,7 +15,7 @@ internal sealed record RepositoryConfig(IReadOnlyList<AgeRecipient> Recipients, 
 
     public static RepositoryConfig Plain { get; } = new([], null);
 
-    /// <summary>The format of new backups. Those of an earlier one stay readable.</summary>
+    /// <summary>The newest format that its backups may have. Programs that lack it keep away.</summary>
     public int Format { get; init; } = CheckedText.NewestFormat;
 
     /// <summary>Whether somebody has said that it needs no encryption.</summary>

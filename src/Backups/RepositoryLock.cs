@@ -16,6 +16,9 @@ internal sealed record Attendance(TimeProvider Time, TimeSpan Wait)
     /// <summary>Takes remarks for the operator.</summary>
     public Action<string> Remark { get; init; } = _ => { };
 
+    /// <summary>Takes what the operator must learn even if the work succeeds unattended.</summary>
+    public Action<string> Warn { get; init; } = _ => { };
+
     /// <summary>Takes the part of the work that is done, from 0 to 1, on any thread.</summary>
     public Action<double> Progress { get; init; } = _ => { };
 }

@@ -175,7 +175,7 @@ internal sealed class Restoring(BackupRepository repository, Manifest manifest, 
         try
         {
             IEnumerable<ByteRange> parts =
-                data.SelectMany(range => BackupPlan.Cut(range, Manifest.ChunkBytes));
+                data.SelectMany(range => RangeCuts.Cut(range, Manifest.ChunkBytes));
             await repository.ForEachAsync(parts, async (part, buffer, token) =>
             {
                 Memory<byte> plain = buffer[..(int)part.LengthBytes];

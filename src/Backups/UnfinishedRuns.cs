@@ -74,8 +74,13 @@ internal sealed class UnfinishedRuns(BackupRepository repository)
         }
 
         Dictionary<string, DateTimeOffset> checkpoints = await TimesInAsync(Checkpoints, ended);
+        Dictionary<string, DateTimeOffset> markers = await TimesInAsync(Markers, ended);
+
+        // That of a restored volume which nobody backs up has no data of its own.
+        periods.AddRange(checkpoints.Where(one => one.Value < oldest && !markers.ContainsKey(one.Key)).Select(
+            one => new RunPeriod(DateTimeOffset.MaxValue, DateTimeOffset.MinValue, [Checkpoints + one.Key])));
         DateTimeOffset? awaited = null;
-        foreach ((string volume, DateTimeOffset begun) in await TimesInAsync(Markers, ended))
+        foreach ((string volume, DateTimeOffset begun) in markers)
         {
             if (checkpoints.GetValueOrDefault(volume, begun) < oldest)
             {

@@ -52,8 +52,8 @@ internal sealed record BackupState
         Backup = name, Volume = BackupNames.VolumeOf(name), Problem = problem,
         TakenAt = BackupNames.TimeOf(name), VolumeId = manifest?.Mark.Volume.ToString(),
         Snapshot = manifest?.Source.Snapshot, Consistency = manifest?.Source.Consistency,
-        SizeBytes = manifest?.SizeBytes, DataBytes = manifest?.DataBytes, Mark = manifest?.Mark.ToString(),
-        Claim = ClaimLabels.ClaimOf(manifest?.Labels),
+        SizeBytes = manifest?.SizeBytes, DataBytes = manifest?.Layout.DataBytes,
+        Mark = manifest?.Mark.ToString(), Claim = ClaimLabels.ClaimOf(manifest?.Labels),
         Group = manifest?.Source.Group is [_, ..] group ? group : null,
     };
 }
@@ -133,8 +133,7 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
         }
 
         (long offset, string first) = bad.MinBy(one => one.OffsetBytes);
-        return $"{bad.Count} of its {(manifest.Format == 1 ? $"{manifest.Chunks.Count} chunks" : "blobs")} " +
-            $"cannot be restored, the first at {offset >> 20} MiB: {first}";
+        return $"{bad.Count} of its parts cannot be restored, the first at {offset >> 20} MiB: {first}";
     }
 
     // One extent for each blob of each segment. The indexes that cannot be read are added to the bad.
@@ -235,8 +234,7 @@ internal sealed class Verification(BackupRepository repository, Attendance atten
         catch (IOException failure)
         {
             attendance.Remark(
-                "the result is not recorded, so no later backup will repair these chunks: " +
-                $"{failure.Message}");
+                $"the result is not recorded, so later backups may build on the damage: {failure.Message}");
         }
     }
 }

@@ -133,16 +133,16 @@ public sealed partial class StoredReleaseTests : IDisposable
             Assert.Equal(content[volume], await StoredContent.OfAsync(image));
         }
 
-        // First an increment in the release's format, and then a backup in the newest.
+        // The first run upgrades the repository, and the second builds on it.
         string old = $"{kept}/backups-db", again = $"{kept}/db.again";
-        foreach (int format in (int[])[1, 2])
+        foreach (bool isFirst in (bool[])[true, false])
         {
-            JsonElement run = (await alpha.DoAsync("backup", "run", old, "db", "--json")).Json;
-            Assert.Equal((format, format == 1),
-                (run.GetProperty("format").GetInt32(), run.Member("parent") is not null));
+            Outcome run = await alpha.DoAsync("backup", "run", old, "db");
+            Assert.Equal(
+                (isFirst, !isFirst),
+                (run.Error.Contains("has format 2 now"), run.Output.Contains("the increment since")));
             await alpha.DoAsync("backup", "restore", old, "db", again, "--overwrite");
             Assert.Equal(content["db"], await StoredContent.OfAsync(again));
-            await alpha.DoAsync("backup", "upgrade", old, "--yes");
         }
 
         await alpha.DoAsync("backup", "verify", old);

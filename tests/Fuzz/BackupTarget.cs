@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using Ublk.Backups;
+using Ublk.Backups.Chunks;
 using Ublk.Backups.Packs;
 using Ublk.Cli.Backup;
 using Ublk.Common;
@@ -54,9 +55,11 @@ internal sealed class BackupTarget : IFuzzTarget
     {
         string sum = $"sha256 {Convert.ToHexStringLower(SHA256.HashData(input))}\n";
         Manifest manifest = Manifest.Parse([.. input, .. Encoding.ASCII.GetBytes(sum)]);
+        IEnumerable<long> offsets = manifest.Layout is ChunkLayout old
+            ? old.Chunks.Select(chunk => chunk.Number * Manifest.ChunkBytes)
+            : ((PackLayout)manifest.Layout).Sections.Select(one => one.Number * SectionIndex.SectionBytes);
         FuzzFailure.Unless(
-            manifest.Chunks.All(chunk => manifest.LengthOf(chunk.Number) > 0) && (manifest.Sections ?? [])
-                .All(section => SectionIndex.RangeOf(section.Number, manifest.SizeBytes).LengthBytes > 0),
+            offsets.All(offset => offset >= 0 && offset < manifest.SizeBytes),
             "a manifest names data beyond its size");
         _ = BackedUpPolicies.Of(manifest).LinesFor("db", "copy", []).ToArray();
     }

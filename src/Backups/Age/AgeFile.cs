@@ -21,7 +21,7 @@ internal static class AgeFile
         byte[] salt = RandomNumberGenerator.GetBytes(SaltBytes);
         byte[] start = [.. AgeHeader.Write(fileKey, recipients), .. salt];
         int pieces = Pieces(plain.Length, PieceBytes);
-        byte[] file = new byte[start.Length + plain.Length + (pieces * TagBytes)];
+        byte[] file = GC.AllocateUninitializedArray<byte>(start.Length + plain.Length + (pieces * TagBytes));
         start.CopyTo(file, 0);
 
         using ChaCha20Poly1305 cipher = AgeStanza.Cipher(fileKey, salt, "payload"u8);
@@ -40,7 +40,12 @@ internal static class AgeFile
 
     /// <summary>The bytes in a file; never a part of them.</summary>
     /// <exception cref="AgeException">It is damaged, or for other keys.</exception>
-    public static byte[] Decrypt(ReadOnlySpan<byte> file, IReadOnlyList<AgeIdentity> identities)
+    public static byte[] Decrypt(ReadOnlySpan<byte> file, IReadOnlyList<AgeIdentity> identities) =>
+        Decrypt(file, identities, new byte[file.Length]).ToArray();
+
+    /// <summary>The same, in a buffer that is as long as the file.</summary>
+    public static Span<byte> Decrypt(
+        ReadOnlySpan<byte> file, IReadOnlyList<AgeIdentity> identities, Span<byte> room)
     {
         byte[] fileKey = AgeHeader.Open(file, identities, out int headerBytes);
         int sealedBytes = file.Length - headerBytes - SaltBytes;
@@ -56,7 +61,7 @@ internal static class AgeFile
         using ChaCha20Poly1305 cipher =
             AgeStanza.Cipher(fileKey, file.Slice(headerBytes, SaltBytes), "payload"u8);
         ReadOnlySpan<byte> rest = file[^sealedBytes..];
-        byte[] plain = new byte[sealedBytes - (pieces * TagBytes)];
+        Span<byte> plain = room[..(sealedBytes - (pieces * TagBytes))];
         try
         {
             for (int piece = 0; piece < pieces; piece++)
@@ -64,7 +69,7 @@ internal static class AgeFile
                 int length = piece < pieces - 1 ? PieceBytes : lastBytes;
                 cipher.Decrypt(
                     Nonce(piece, pieces), rest[..length], rest.Slice(length, TagBytes),
-                    plain.AsSpan(piece * PieceBytes, length));
+                    plain.Slice(piece * PieceBytes, length));
                 rest = rest[(length + TagBytes)..];
             }
         }

@@ -17,7 +17,8 @@ internal sealed class Checkpoints(
     public async Task SaveAsync(long endBytes, IReadOnlyList<SectionEntry> sections, CancellationToken ended)
     {
         HasSaved = true;
-        await runs.SaveCheckpointAsync(head with { SizeBytes = endBytes, Sections = sections }, ended);
+        await runs.SaveCheckpointAsync(
+            head with { SizeBytes = endBytes, Layout = new PackLayout(sections) }, ended);
         _savedAt = time.GetTimestamp();
     }
 }

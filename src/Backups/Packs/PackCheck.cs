@@ -28,9 +28,10 @@ internal sealed class PackCheck(
 
     /// <summary>Checks the packs of a backup that have become due since it was taken.</summary>
     /// <returns>How many are damaged. The run no longer trusts them.</returns>
-    public async Task<int> RunAsync(Manifest parent, DateTimeOffset now, CancellationToken ended)
+    public async Task<int> RunAsync(Increment since, DateTimeOffset now, CancellationToken ended)
     {
-        ILookup<bool, ChunkName> bySeal = (await ChooseAsync(parent, now, ended)).Shuffle()
+        Manifest parent = since.Parent;
+        ILookup<bool, ChunkName> bySeal = (await ChooseAsync(since, now, ended)).Shuffle()
             .ToLookup(pack => PackSeal.SizeOf(pack) is not null);
         var verification = new Verification(repository, attendance);
         List<ChunkName> damaged = [];
@@ -69,12 +70,13 @@ internal sealed class PackCheck(
     private long SizeOf(ChunkName pack) => transfer.Stock.Objects[pack].SizeBytes;
 
     private async Task<HashSet<ChunkName>> ChooseAsync(
-        Manifest parent, DateTimeOffset now, CancellationToken ended)
+        Increment since, DateTimeOffset now, CancellationToken ended)
     {
+        Manifest parent = since.Parent;
         HashSet<ChunkName> due = [];
         long renewedBytes = 0;
         await foreach ((SectionEntry entry, SectionIndex? section) in
-            new BackupReader(repository, parent).SectionsAsync(ended))
+            since.Layout.SectionsAsync(new(repository, parent.SizeBytes), ended))
         {
             foreach (ChunkName pack in (section?.Packs ?? []).Append(entry.Index.Holder)
                 .Where(pack => IsDue(pack, parent.Source.TakenAt, now) && transfer.Stock.Has(pack)))
@@ -100,8 +102,8 @@ internal sealed class PackCheck(
     {
         try
         {
-            return PackSeal.IsWhole(
-                pack, await repository.Store.GetAsync(repository.KeyOf(pack, isPack: true), ended));
+            string key = repository.KeyOf(pack, isPack: true);
+            return PackSeal.IsWhole(pack, await repository.GetDataAsync(key, null, (int)SizeOf(pack), ended));
         }
         catch (IOException failure) when (failure is DamageException or not IHasExitCode)
         {

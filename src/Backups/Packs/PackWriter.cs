@@ -77,6 +77,6 @@ internal sealed class PackWriter(BackupTransfer transfer, int uploadsInFlight)
         }
 
         PackSeal.Write(pack, room.Memory.Span[..sizeBytes]);
-        await transfer.PutAsync(pack, isPack: true, room.Memory[..sizeBytes], ended);
+        await transfer.PutAsync(pack, room.Memory[..sizeBytes], ended);
     }
 }

@@ -3,7 +3,7 @@ using Ublk.Replication.Snapshots;
 
 namespace Ublk.Backups.Packs;
 
-/// <summary>Stores an image in format 2, section by section, so that its size does not cost memory.</summary>
+/// <summary>Stores an image, section by section, so that its size does not cost memory.</summary>
 internal sealed class PackedWriter(
     BackupRepository repository, BackupTransfer transfer, Checkpoints checkpoints)
 {
@@ -26,14 +26,14 @@ internal sealed class PackedWriter(
             DataRanges.Without(data, since is null ? [] : [new(0, since.Parent.SizeBytes)]);
         IReadOnlyList<ByteRange> changed = DataRanges.Union(since?.Changed ?? [], grown);
         transfer.ExpectedBytes = DataRanges.Common(changed, data).Sum(range => range.LengthBytes);
-        ILookup<long, ByteRange> dataIn = SectionPlan.ByUnit(data, SectionIndex.SectionBytes);
-        ILookup<long, ByteRange> changedIn = SectionPlan.ByUnit(changed, SectionIndex.SectionBytes);
+        ILookup<long, ByteRange> dataIn = RangeCuts.ByUnit(data, SectionIndex.SectionBytes);
+        ILookup<long, ByteRange> changedIn = RangeCuts.ByUnit(changed, SectionIndex.SectionBytes);
         List<SectionEntry> sections = [];
         try
         {
             await foreach ((long number, SectionEntry? former, SectionIndex? index) in ReadAhead.SelectAsync(
                 dataIn.Select(section => section.Key), BackupRepository.InFlight,
-                (number, token) => ParentOfAsync(number, since?.Parent, token), ended))
+                (number, token) => ParentOfAsync(number, since, token), ended))
             {
                 SectionIndex parent = index ?? SectionIndex.Empty;
                 ByteRange[] stale = [.. (index is null ? dataIn : changedIn)[number]];
@@ -80,15 +80,15 @@ internal sealed class PackedWriter(
 
     // The index is null if it is lost.
     private async Task<(long, SectionEntry?, SectionIndex?)> ParentOfAsync(
-        long number, Manifest? parent, CancellationToken ended)
+        long number, Increment? since, CancellationToken ended)
     {
-        if (parent?.SectionAt(number) is not { } entry)
+        if (since?.Layout.Find(number) is not { } entry)
         {
             return (number, null, SectionIndex.Empty);
         }
 
         SectionIndex? index = await UnlessLostAsync(
-            entry.Index, () => repository.ReadSectionAsync(entry, parent.SizeBytes, ended));
+            entry.Index, () => repository.ReadSectionAsync(entry, since.Parent.SizeBytes, ended));
         return (number, index is null ? null : entry, index);
     }
 

@@ -1,4 +1,5 @@
 using Ublk.Replication.Snapshots;
+using static Ublk.Backups.RangeCuts;
 
 namespace Ublk.Backups.Packs;
 
@@ -58,11 +59,6 @@ internal sealed class SectionPlan
 
     /// <summary>The segments that get a new index, in ascending order.</summary>
     public IReadOnlyList<long> Touched { get; }
-
-    /// <summary>Cuts ascending ranges at the multiples of a unit, and numbers the parts by it.</summary>
-    public static ILookup<long, ByteRange> ByUnit(IEnumerable<ByteRange> ranges, long unitBytes) =>
-        ranges.SelectMany(range => BackupPlan.Cut(range, unitBytes))
-            .ToLookup(part => part.OffsetBytes / unitBytes);
 
     /// <param name="parent">The segment in the earlier backup; null if its index is lost.</param>
     public SegmentPlan Of(long number, SegmentIndex? parent)

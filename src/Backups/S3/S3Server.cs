@@ -21,7 +21,7 @@ internal sealed class S3Server : IDisposable
     private const int SlowestBytesPerSecond = 8 << 10;
 
     // The largest object is a manifest, whose lines have up to 74 bytes.
-    private const int MaxBodyBytes = Manifest.MaxChunks * 80;
+    private const int MaxBodyBytes = Chunks.ChunkLayout.MaxChunks * 80;
 
     private const int SliceBytes = 64 << 10, UsualBodyBytes = 32 << 20;
 

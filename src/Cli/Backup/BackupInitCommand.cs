@@ -41,7 +41,8 @@ internal sealed class BackupInitCommand
 
     private readonly Option<int> _format = new("--format")
     {
-        Description = "The repository's format; releases before 0.5 know only 1", HelpName = "1|2",
+        Description = "The format until this release's first backup; those before 0.5 know only 1",
+        HelpName = "1|2",
         DefaultValueFactory = _ => CheckedText.NewestFormat,
     };
 

@@ -103,7 +103,7 @@ internal sealed class BackupRestoreCommand
             }
 
             await session.RecordDamageAsync(repository.Address, restoring.Lost is [] ? [] : [name]);
-            return new RestoreReport(manifest.Id, path, manifest.SizeBytes, manifest.DataBytes)
+            return new RestoreReport(manifest.Id, path, manifest.SizeBytes, manifest.Layout.DataBytes)
             {
                 Lost = restoring.Lost is [_, ..] lost
                     ? [.. lost.Select(range => new LostRange(range.OffsetBytes, range.LengthBytes))] : null,

@@ -40,8 +40,8 @@ internal sealed class BackupRunCommand(CompletionNames names)
 
     private readonly Option<bool> _full = new("--full")
     {
-        Description = "Read all data, not only what has changed; chunks and packs that the repository has " +
-            "are not stored again",
+        Description = "Read all data, not only what has changed; packs that the repository has are " +
+            "not stored again",
     };
 
     private readonly Option<bool> _rewrite = new("--rewrite")
@@ -88,8 +88,7 @@ internal sealed class BackupRunCommand(CompletionNames names)
             (report.IsProtected ? ", and is protected" : ""));
         output.Row("read", $"{Sizes.Format(report.ReadBytes)} in {report.Seconds:0.0} s: " +
             (report.Parent is { } since ? $"the increment since {since}" : $"all data, as {report.WhyFull}"));
-        output.Row("stored", $"{Sizes.Format(report.StoredBytes)} in {report.StoredChunks} new " +
-            (report.Format == 1 ? "chunks" : "packs") +
+        output.Row("stored", $"{Sizes.Format(report.StoredBytes)} in {report.StoredChunks} new packs" +
             (report.MendedChunks > 0 ? $", {report.MendedChunks} of them in place of damaged ones" : ""));
         if (report.CheckedBytes > 0)
         {

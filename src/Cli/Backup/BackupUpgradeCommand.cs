@@ -8,7 +8,7 @@ namespace Ublk.Cli.Backup;
 internal static class BackupUpgradeCommand
 {
     public static Command Build() => RepositorySession.Of(
-        new Verb("upgrade", "Make a repository store new backups in the newest format",
+        new Verb("upgrade", "Give a repository the newest format before its next backup does",
             "Its backups stay as they are. The next backup of each volume stores all its data again, and " +
             "releases before 0.5 can no longer use the repository.",
             examples: ["backup upgrade /mnt/backup --yes"])

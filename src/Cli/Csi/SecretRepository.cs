@@ -125,7 +125,7 @@ internal sealed class SecretRepository(string folder, TimeProvider time) : IClai
 
         public int BlockBytes => image.BlockBytes;
 
-        public bool HasData => image.Manifest.DataBytes > 0;
+        public bool HasData => image.Manifest.Layout.DataBytes > 0;
 
         public bool WasEncrypted => BackedUpSettings.WasEncrypted(image.Manifest.Source);
 

@@ -304,7 +304,13 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
             watch.RequireUnchanged();
         }
 
-        return await session.Cluster.CallAsync(DataApi.EndFill.For(Name, id), session.Ended);
+        VolumeView filled = await session.Cluster.CallAsync(DataApi.EndFill.For(Name, id), session.Ended);
+        if (image is BackupImage restored && filled.FilledMark is { } mark)
+        {
+            await restored.BequeathAsync(SnapshotRules.Mark(mark), filled.BlockBytes, session.Ended);
+        }
+
+        return filled with { FilledMark = null };
     }
 
     // Returns what has become of the volume.

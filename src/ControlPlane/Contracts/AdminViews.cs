@@ -206,6 +206,9 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>The source that it was created from; null if it began empty, or that is unknown.</summary>
     public string? Origin { get; init; }
 
+    /// <summary>The mark of its first contents. Only in the answer that ends its filling.</summary>
+    public string? FilledMark { get; init; }
+
     /// <summary>True if it waits for an operator after a recovery of the metadata; else absent.</summary>
     public bool? IsPaused { get; init; }
 

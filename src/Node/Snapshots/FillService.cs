@@ -134,13 +134,28 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
             s_lookPause, time, cancellationToken);
         await SubmitAsync(filling.Volume, 0, default, s_flushLimit, cancellationToken);
         await _cluster.RecordSpanAsync(filling.Volume, record, cancellationToken);
+        string? mark = await MarkOfAsync(filling.Volume, record, cancellationToken);
         _ = await _cluster.AskAsync(
             _cluster.Node.Identity.Node, NodeRpcs.Detach with { Limit = s_flushLimit }, new(volume, false),
             CancellationToken.None);
         _ = _fillings.TryRemove(fill, out _);
         _ = await _cluster.ExecuteAsync(new EndFilling(volume, fill), CancellationToken.None);
         ObservedCluster now = await _cluster.ReadAsync(cancellationToken, QueryTimeout.Short);
-        return now.ViewOf(ClusterAccess.NewestOf(record, now.State));
+        return now.ViewOf(ClusterAccess.NewestOf(record, now.State)) with { FilledMark = mark };
+    }
+
+    // Null if no replica can be cut. That only costs a restored volume a larger first backup.
+    private async Task<string?> MarkOfAsync(IServedVolume served, VolumeRecord volume, CancellationToken ended)
+    {
+        try
+        {
+            using var filled = new RestoredVolume(_cluster, served, volume, isWanted: _ => true);
+            return (await filled.AskPresentAsync(cut => Task.FromResult($"{cut.Mark}"), ended))[0];
+        }
+        catch (CommandException)
+        {
+            return null;
+        }
     }
 
     private static VolumeRecord Unfilled(VolumeRecord volume) => volume switch

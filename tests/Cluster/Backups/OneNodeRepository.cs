@@ -12,12 +12,11 @@ internal sealed record OneNodeRepository(TestNode Node, string Root)
     public string Restored => Path.Combine(Path.GetDirectoryName(Node.Log)!, "restored");
 
     /// <summary>Makes it, and has the node serve an empty volume db of 8 MiB.</summary>
-    public static async Task<OneNodeRepository> MakeAsync(
-        TestNode node, string folder = "repository", int format = 2)
+    public static async Task<OneNodeRepository> MakeAsync(TestNode node, string folder = "repository")
     {
         var made = new OneNodeRepository(node, Path.Combine(Path.GetDirectoryName(node.Log)!, folder));
         await made.ServeAsync();
-        (await made.AskAsync("init", "--format", $"{format}")).Done();
+        (await made.AskAsync("init")).Done();
         return made;
     }
 

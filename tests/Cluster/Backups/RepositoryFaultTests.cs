@@ -20,16 +20,16 @@ public sealed class RepositoryFaultTests
         await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
         await cluster.GuardAsync(async () =>
         {
-            OneNodeRepository repository = await MakeAsync(cluster.Alpha, format: 1);
+            OneNodeRepository repository = await MakeAsync(cluster.Alpha);
             (string first, byte[] bytes) = await repository.FillAndRunAsync(seed: 1);
-            string second = await AChunkRotsAsync(repository, first, bytes);
+            string second = await APackRotsAsync(repository, first, bytes);
             string third = await repository.RunAsync();
             await ManifestsAreDamagedAsync(repository, first, second);
             await repository.HoldsAsync("db", bytes);
 
-            // As in a copy that is not complete yet. The chunks are older than any run that may be going on.
+            // As in a copy that is not complete yet. The packs are older than any run that may be going on.
             Array.ForEach(
-                Directory.GetFiles($"{repository.Root}/chunks", "*", SearchOption.AllDirectories),
+                Directory.GetFiles($"{repository.Root}/packs", "*", SearchOption.AllDirectories),
                 chunk => File.SetLastWriteTimeUtc(chunk, DateTime.UnixEpoch));
             Directory.Move($"{repository.Root}/backups/db", $"{repository.Root}.away");
             Assert.Contains("If no manifest is missing", (await repository.AskAsync("prune")).Done().Output);
@@ -82,13 +82,12 @@ public sealed class RepositoryFaultTests
     }
 
     // Returns the backup that has mended it.
-    private static async Task<string> AChunkRotsAsync(OneNodeRepository repository, string name, byte[] bytes)
+    private static async Task<string> APackRotsAsync(OneNodeRepository repository, string name, byte[] bytes)
     {
-        string chunk = (await File.ReadAllLinesAsync($"{repository.Root}/backups/{name}"))
-            .Single(line => line.StartsWith("3 ", StringComparison.Ordinal))[2..];
-        string path = $"{repository.Root}/chunks/{chunk[..2]}/{chunk}.zst";
+        string path = Directory.GetFiles($"{repository.Root}/packs", "*", SearchOption.AllDirectories)
+            .MaxBy(pack => new FileInfo(pack).Length)!;
         byte[] stored = await File.ReadAllBytesAsync(path);
-        stored[1000] ^= 1;
+        stored[(3 * Mebibyte) + 10_000] ^= 1;
         await File.WriteAllBytesAsync(path, stored);
 
         string refusal = (await repository.AskAsync("restore", "db", repository.Restored))

@@ -35,11 +35,11 @@ internal sealed class ScheduleAudit(AgingCluster sites)
     /// <summary>What a copy of the checked volume must hold if it was begun today.</summary>
     public VolumeModel ModelOfToday() => _today();
 
-    /// <summary>Sets the schedules, which run at once. A later event upgrades the repository.</summary>
+    /// <summary>Sets the schedules, which run at once.</summary>
     public async Task SetAsync()
     {
         TestNode node = sites.Oldest;
-        await sites.InsistAsync(node, "backup", "init", Cluster.Repository, "--format", "1");
+        await sites.InsistAsync(node, "backup", "init", Cluster.Repository);
         await sites.InsistAsync(
             node, "snapshot", "schedule", "set", Checked,
             "--daily", $"{Daily}", "--weekly", $"{Weekly}", "--monthly", $"{Monthly}");

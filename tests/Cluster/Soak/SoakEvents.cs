@@ -56,7 +56,6 @@ internal sealed class SoakEvents(AgingCluster sites, ScheduleAudit schedules)
         return (season % 4, date) switch
         {
             (0 or 2, 8) => ("a host goes away", LeaveAsync),
-            (0, 9) => ("the repository gets the newest format", UpgradeRepositoryAsync),
             (0, 39) or (2, 91) => ("the host returns", ReturnAsync),
             (_, 10) => ("the standby gets a new access", RenewAccessAsync),
             (_, 20 or 40 or 60 or 80) => ("the standby is checked", CheckStandbyAsync),
@@ -186,9 +185,6 @@ internal sealed class SoakEvents(AgingCluster sites, ScheduleAudit schedules)
         await sites.InsistAsync(node, "node", "maintain", node.Name, "--end");
         await sites.RepairAsync();
     }
-
-    private Task UpgradeRepositoryAsync() =>
-        sites.InsistAsync(sites.Oldest, "backup", "upgrade", Cluster.Repository, "--yes");
 
     private async Task RunServiceAsync()
     {

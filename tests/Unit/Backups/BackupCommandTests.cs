@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using Ublk.Backups;
 using Ublk.Backups.Age;
+using Ublk.Backups.Packs;
 using Ublk.Common;
 using Xunit;
 using static Ublk.Tests.Unit.Backups.ChangingVolume;
@@ -127,7 +128,8 @@ public sealed class BackupCommandTests
         using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true);
         ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, 512, seed: 1);
         string path = $"{repository.Root}/backups/{(await repository.RunAsync(volume)).Backup}";
-        Manifest emptied = Manifest.Parse(await File.ReadAllBytesAsync(path)) with { Chunks = [] };
+        Manifest emptied =
+            Manifest.Parse(await File.ReadAllBytesAsync(path)) with { Layout = PackLayout.Empty };
         await File.WriteAllBytesAsync(path, emptied.ToFile(NamingKey.Generate()));
         (await repository.AskAsync("verify", repository.Key)).Is(7, "naming key");
         await repository.HoldsAsync((await repository.RunAsync(volume)).Backup, volume.Bytes);

@@ -19,19 +19,15 @@ public sealed class BackupRunTests
             .Write(3 * Mebibyte, Mebibyte, seed: 2).Write((5 * Mebibyte) + 512, 4096, seed: 3);
         byte[] before = [.. volume.Bytes];
         RunReport first = await repository.RunAsync(volume);
-        Assert.Equal(
-            ((4 * Mebibyte) + 4096, 3, 4 * Mebibyte), (first.ReadBytes, first.StoredChunks, first.DataBytes));
+        Assert.Equal(((4 * Mebibyte) + 4096, 4 * Mebibyte), (first.ReadBytes, first.DataBytes));
         Assert.Contains("first backup", first.WhyFull, StringComparison.Ordinal);
 
         volume.Write(512, 512, seed: 4).Write(7 * Mebibyte, Mebibyte, seed: 2)
             .Discard(3 * Mebibyte, Mebibyte);
         RunReport second = await repository.RunAsync(volume);
-        Assert.Equal((first.Backup, 2 * Mebibyte, 1), (second.Parent, second.ReadBytes, second.StoredChunks));
+        Assert.Equal((first.Backup, 2 * Mebibyte), (second.Parent, second.ReadBytes));
+        Assert.Equal((4 * Mebibyte) + 4096, (await repository.RunAsync(volume, readsAll: true)).ReadBytes);
         Assert.Equal(0, (await repository.RunAsync(volume)).ReadBytes);
-        RunReport full = await repository.RunAsync(volume, readsAll: true);
-        Assert.Equal(((4 * Mebibyte) + 4096, 0), (full.ReadBytes, full.StoredChunks));
-
-        Assert.Equal(4, repository.Chunks.Length);
         await repository.HoldsAsync(first.Backup, before);
         await repository.HoldsAsync(second.Backup, volume.Bytes);
     }
@@ -54,7 +50,7 @@ public sealed class BackupRunTests
             {
                 0 => () => volume.Discard(offset, length),
                 1 => () => volume.Grow(length),
-                2 => () => Array.ForEach([.. repository.Chunks.Take(2)], File.Delete),
+                2 => () => Array.ForEach([.. repository.Packs.Take(2)], File.Delete),
                 3 => () => volume.History++,
                 _ => () => volume.Write(offset, length, random.Next(4)),
             };
@@ -70,7 +66,7 @@ public sealed class BackupRunTests
         ChangingVolume volume = new ChangingVolume(Mebibyte + 512).Write(0, Mebibyte + 512, seed: 1);
         await repository.RunAsync(volume);
         volume.Grow(2 * Mebibyte);
-        Assert.Equal(512, (await repository.RunAsync(volume)).ReadBytes);
+        Assert.Equal(2 * Mebibyte, (await repository.RunAsync(volume)).DataBytes);
         await repository.HoldsAsync("db", volume.Bytes);
     }
 
@@ -93,11 +89,10 @@ public sealed class BackupRunTests
         using TestRepository repository = await TestRepository.MakeAsync();
         ChangingVolume volume = new ChangingVolume(4 * Mebibyte).Write(0, 4 * Mebibyte, seed: 1);
         RunReport first = await repository.RunAsync(volume), second = await repository.RunAsync(volume);
-        await File.WriteAllBytesAsync(repository.ChunkOf(first, 2), []);
-        File.Delete(repository.ChunkOf(first, 1));
+        File.Delete(repository.LargestPack);
         await File.AppendAllTextAsync($"{repository.Root}/backups/{second.Backup}", "x");
         RunReport third = await repository.RunAsync(volume);
-        Assert.Equal((first.Backup, 2 * Mebibyte, 2), (third.Parent, third.ReadBytes, third.StoredChunks));
+        Assert.Equal((first.Backup, 4 * Mebibyte), (third.Parent, third.ReadBytes));
         await repository.HoldsAsync(first.Backup, volume.Bytes);
     }
 
@@ -106,7 +101,7 @@ public sealed class BackupRunTests
     [InlineData(true)]
     public async Task ARunThatWasCutOffLeavesNoBackupAndGoesOn(bool isSignal)
     {
-        const int Regions = 3 * BackupRepository.InFlight;
+        const int Regions = 32;
         using TestRepository repository = await TestRepository.MakeAsync();
         using var signal = new CancellationTokenSource();
         ChangingVolume volume = new ChangingVolume(Regions * Mebibyte).Write(0, Regions * Mebibyte, seed: 1);
@@ -123,11 +118,36 @@ public sealed class BackupRunTests
         Assert.Empty((string[])[.. repository.Files("backups"), .. repository.Files("locks"),
             .. repository.Files("tmp")]);
 
-        int saved = repository.Chunks.Length;
-        Assert.InRange(saved, Regions - BackupRepository.InFlight, Regions);
         volume.BeforeRead = _ => Task.CompletedTask;
-        Assert.Equal(Regions - saved, (await repository.RunAsync(volume)).StoredChunks);
+        Assert.InRange((await repository.RunAsync(volume)).StoredBytes, 0, ((Regions / 2) + 1) * Mebibyte);
         await repository.HoldsAsync("db", volume.Bytes);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task ARestoredVolumeBuildsOnItsSource(bool isPruned)
+    {
+        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true);
+        static ChangingVolume Filled(uint id) =>
+            new ChangingVolume(4 * Mebibyte) { Id = id, History = id }.Write(0, 4 * Mebibyte, seed: 1);
+        RunReport source = await repository.RunAsync(Filled(7));
+        ChangingVolume restored = Filled(8);
+        await using (BackupImage image = await BackupImage.OpenAsync(
+            repository.Root, "db", null, repository.Key[1], TimeProvider.System, default))
+        {
+            await image.BequeathAsync(restored.Mark, restored.BlockBytes, default);
+            await image.BequeathAsync(Filled(9).Mark, restored.BlockBytes, default);
+        }
+
+        await repository.PruneAsync(new(null, null, isPruned ? [source.Backup] : [], false));
+        RunReport first = await repository.RunAsync(restored.Write(0, 512, seed: 2), "copy");
+        Assert.Equal(isPruned ? (null, 4 * Mebibyte) : (source.Backup, Mebibyte), (first.Parent, first.ReadBytes));
+        await repository.HoldsAsync("copy", restored.Bytes);
+
+        File.SetLastWriteTimeUtc(Assert.Single(repository.Files("checkpoints")), DateTime.UnixEpoch);
+        await repository.PruneAsync(new(null, null, [], false));
+        Assert.Empty(repository.Files("checkpoints"));
     }
 
     [Fact]

@@ -48,7 +48,7 @@ public sealed class GroupBackupTests : IAsyncDisposable
     [Fact]
     public async Task ATrialHasAllImagesOfTheGroupAtOnce()
     {
-        using TestRepository repository = await TestRepository.MakeAsync(format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync();
         using var programs = new TempDirectory();
         string[] names = await RunAsync(repository, 1);
         string check = ShellScript.Write(

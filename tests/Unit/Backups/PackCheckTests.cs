@@ -13,7 +13,7 @@ public sealed class PackCheckTests
     [InlineData(true)]
     public async Task NightlyRunsReadEachPackOnceAMonthAndMendRot(bool isEncrypted)
     {
-        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted, format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted);
         ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, Mebibyte, seed: 1);
         await repository.RunAsync(volume);
         Assert.Equal(
@@ -28,7 +28,7 @@ public sealed class PackCheckTests
     [Fact]
     public async Task ATruncatedPackCountsAsMissingAtOnce()
     {
-        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true, format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true);
         ChangingVolume volume = new ChangingVolume(2 * Mebibyte).Write(0, 2 * Mebibyte, seed: 1);
         await repository.RunAsync(volume);
         string pack = repository.LargestPack;
@@ -44,7 +44,7 @@ public sealed class PackCheckTests
     [InlineData(true, true)]
     public async Task APackWithoutASealIsReadOrElseStoredAgain(bool isEncrypted, bool hasRot)
     {
-        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted, format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted);
         ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, Mebibyte, seed: 1);
         await StoreWithoutSealsAsync(repository, volume);
         if (hasRot)
@@ -62,7 +62,7 @@ public sealed class PackCheckTests
     [Fact]
     public async Task ABackupThatNeedsOnlyTheGoodPartOfAPackIsNoObstacle()
     {
-        using TestRepository repository = await TestRepository.MakeAsync(format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync();
         ChangingVolume volume = new ChangingVolume(8 * Mebibyte).Write(0, 8 * Mebibyte, seed: 1);
         string first = (await repository.RunAsync(volume)).Backup;
         string second = (await repository.RunAsync(volume.Write(0, Mebibyte, seed: 2))).Backup;
@@ -121,10 +121,9 @@ public sealed class PackCheckTests
         var section = new SectionIndex(
             [new(0, segment, 1, [(data.Holder, Mebibyte)])],
             new Dictionary<ChunkName, long> { [data.Holder] = Mebibyte });
-        var manifest = new Manifest(new("db", repository.Next.AddDays(-1)), Mebibyte, 512, volume.Mark, [])
-        {
-            Sections = [new(0, Mebibyte, await PutAsync(open.EncodeIndex(section.ToText())))],
-        };
+        var manifest = new Manifest(
+            new("db", repository.Next.AddDays(-1)), Mebibyte, 512, volume.Mark,
+            new PackLayout([new(0, Mebibyte, await PutAsync(open.EncodeIndex(section.ToText())))]));
         await open.PutAsync(manifest, default);
         await open.Store.FlushAsync(default);
     }

@@ -17,7 +17,7 @@ public sealed class PackTests
     [InlineData(true)]
     public async Task AnIncrementStoresOnlyTheChangedBlocks(bool isEncrypted)
     {
-        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted, format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted);
         ChangingVolume volume = Filled(8);
         byte[] before = [.. volume.Bytes];
         RunReport first = await repository.RunAsync(volume);
@@ -40,7 +40,7 @@ public sealed class PackTests
     public async Task ManyIncrementsCostLittleAndKeepRestoresAndSpaceBounded()
     {
         const int Pages = 4 * Mebibyte / Page, Changed = Pages / 20;
-        using TestRepository repository = await TestRepository.MakeAsync(format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync();
         (ChangingVolume volume, var random) = (Filled(4), new Random(1));
         await repository.RunAsync(volume);
         for (int round = 0; round < 70; round++)
@@ -88,7 +88,7 @@ public sealed class PackTests
     [Fact]
     public async Task ARunThatWasCutOffReusesItsPacks()
     {
-        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true, format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true);
         ChangingVolume volume = Filled(34);
         volume.BeforeRead = offset =>
         {
@@ -109,7 +109,7 @@ public sealed class PackTests
     [Fact]
     public async Task ADamagedBlobLosesOnlyItsBlocksAndTheNextRunIsWhole()
     {
-        using TestRepository repository = await TestRepository.MakeAsync(format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync();
         ChangingVolume volume = Filled(2);
         await repository.RunAsync(volume);
         string[] old = repository.Packs;
@@ -129,7 +129,7 @@ public sealed class PackTests
     [Fact]
     public async Task ARunThatMeetsDamagedIndexesKeepsNoneOfThem()
     {
-        using TestRepository repository = await TestRepository.MakeAsync(format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync();
         ChangingVolume volume = Filled(3);
         await repository.RunAsync(new SpreadVolume(volume));
 
@@ -142,15 +142,16 @@ public sealed class PackTests
     }
 
     [Fact]
-    public async Task AnUpgradedRepositoryHasBothFormats()
+    public async Task ARunUpgradesARepositoryWhichThenHasBothFormats()
     {
         using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true, format: 1);
         ChangingVolume volume = Filled(2);
         byte[] before = [.. volume.Bytes];
         RunReport first = await repository.RunAsync(volume);
-        (await repository.AskAsync("upgrade", "--yes", "--json")).Is(0, "\"changed\": true");
-        (await repository.AskAsync("upgrade", "--json")).Is(0, "\"changed\": false");
+        repository.IsOfOldRelease = false;
         RunReport second = await repository.RunAsync(volume.Write(0, Page, seed: 2));
+        Assert.Contains("has format 2 now", Assert.Single(repository.Warnings));
+        (await repository.AskAsync("upgrade", "--json")).Is(0, "\"changed\": false");
         Assert.Equal((2, $"{first.Backup} has format 1"), (second.Format, second.WhyFull));
         (await repository.AskAsync("verify", repository.Key)).Is(0);
         await repository.HoldsAsync(first.Backup, before);
@@ -163,7 +164,7 @@ public sealed class PackTests
     [Fact]
     public async Task AReadFetchesOnlyTheBlobsThatItNeeds()
     {
-        using TestRepository repository = await TestRepository.MakeAsync(format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync();
         ChangingVolume volume = Filled(8);
         string name = (await repository.RunAsync(volume)).Backup;
         int fetches = 0;
@@ -192,7 +193,7 @@ public sealed class PackTests
     public async Task SeveralBackupsAreReadAtOnce(string verb, string folder)
     {
         const int Backups = 3;
-        using TestRepository repository = await TestRepository.MakeAsync(format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync();
         ChangingVolume volume = Filled(1);
         for (int round = 0; round < Backups; round++)
         {

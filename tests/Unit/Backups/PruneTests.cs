@@ -34,7 +34,7 @@ public sealed class PruneTests
     [Fact]
     public async Task OnlyWhatNoKeptBackupNeedsIsDeleted()
     {
-        using TestRepository repository = await TestRepository.MakeAsync();
+        using TestRepository repository = await TestRepository.MakeAsync(format: 1);
         ChangingVolume volume = new ChangingVolume(2 * Mebibyte).Write(0, 2 * Mebibyte, seed: 1);
         byte[] shared = [.. volume.Bytes];
         await repository.RunAsync(volume, "web");
@@ -106,7 +106,7 @@ public sealed class PruneTests
     [Fact]
     public async Task ADamagedBackupNeverDisplacesAWholeOne()
     {
-        using TestRepository repository = await TestRepository.MakeAsync();
+        using TestRepository repository = await TestRepository.MakeAsync(format: 1);
         ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, 512, seed: 1);
         await repository.RunAsync(volume);
         RunReport whole = await repository.RunAsync(volume.Write(0, 512, seed: 2));
@@ -138,7 +138,7 @@ public sealed class PruneTests
     [Fact]
     public async Task ChunksThatNoDeletedBackupHasReleasedStay()
     {
-        using TestRepository repository = await TestRepository.MakeAsync();
+        using TestRepository repository = await TestRepository.MakeAsync(format: 1);
         ChangingVolume volume = new ChangingVolume(2 * Mebibyte).Write(0, 2 * Mebibyte, 1);
         await repository.RunAsync(volume);
         await repository.RunAsync(new ChangingVolume(Mebibyte), "web");

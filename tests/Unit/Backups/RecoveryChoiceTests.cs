@@ -16,7 +16,7 @@ public sealed class RecoveryChoiceTests : IAsyncLifetime
     private TestRepository _repository = null!;
     private int _seed;
 
-    public async ValueTask InitializeAsync() => _repository = await TestRepository.MakeAsync(format: 2);
+    public async ValueTask InitializeAsync() => _repository = await TestRepository.MakeAsync();
 
     public ValueTask DisposeAsync()
     {

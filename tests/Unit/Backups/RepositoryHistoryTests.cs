@@ -25,6 +25,9 @@ public sealed class RepositoryHistoryTests
         await using var history = new History(repository, new Random(seed));
         repository.CheckpointPause = TimeSpan.Zero;
         await history.RunAsync();
+
+        // In format 1, the runs are killed during the upgrade too.
+        repository.IsOfOldRelease = false;
         await history.KillEverywhereAsync(history.ForgetMarksAsync, history.RunAsync);
         await history.KillEverywhereAsync(
             async () =>
@@ -55,7 +58,7 @@ public sealed class RepositoryHistoryTests
     [InlineData(2)]
     public async Task InAYearOfNightsNoDamageOutlastsAMonth(int seed)
     {
-        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: seed == 2, format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: seed == 2);
         var random = new Random(seed);
         await using var history = new History(repository, random);
         history.FillAndCalm();

@@ -19,7 +19,7 @@ public sealed class RestoreTests
     [InlineData(true)]
     public async Task TheScriptRestoresWithoutQublk(bool isEncrypted)
     {
-        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted);
+        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted, format: 1);
         ChangingVolume volume = new ChangingVolume((11 * Mebibyte) + 512).Write(Mebibyte, Mebibyte, seed: 1)
             .Write((11 * Mebibyte) - 512, 1024, seed: 2);
         byte[] before = [.. volume.Bytes];
@@ -64,9 +64,9 @@ public sealed class RestoreTests
     }
 
     [Fact]
-    public async Task ADamagedBackupIsPartlyRestoredAndTheNextRunRepairsIt()
+    public async Task ADamagedBackupIsPartlyRestored()
     {
-        using TestRepository repository = await TestRepository.MakeAsync();
+        using TestRepository repository = await TestRepository.MakeAsync(format: 1);
         ChangingVolume volume = new ChangingVolume(4 * Mebibyte).Write(0, 4 * Mebibyte, seed: 1);
         RunReport backup = await repository.RunAsync(volume);
         await File.AppendAllTextAsync(repository.ChunkOf(backup, 1), "rot");
@@ -78,18 +78,15 @@ public sealed class RestoreTests
         byte[] left = [.. volume.Bytes];
         Array.Clear(left, Mebibyte, 2 * Mebibyte);
         Assert.True((await File.ReadAllBytesAsync(image)).SequenceEqual(left));
-
-        await repository.RunAsync(volume);
-        await repository.HoldsAsync(backup.Backup, volume.Bytes);
     }
 
     [Fact]
     public async Task ARewriteMendsRotThatNobodyHasSeen()
     {
         using TestRepository repository = await TestRepository.MakeAsync();
-        ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, 512, seed: 1);
+        ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, 4096, seed: 1);
         RunReport backup = await repository.RunAsync(volume);
-        await File.AppendAllTextAsync(repository.ChunkOf(backup, 0), "rot");
+        TestRepository.Rot(repository.LargestPack);
         await repository.RunAsync(volume, rewrites: true);
         await repository.HoldsAsync(backup.Backup, volume.Bytes);
     }
@@ -110,7 +107,7 @@ public sealed class RestoreTests
     [Fact]
     public async Task ARestoreIsSparseAndOverwritesOnlyWhenTold()
     {
-        using TestRepository repository = await TestRepository.MakeAsync();
+        using TestRepository repository = await TestRepository.MakeAsync(format: 1);
         ChangingVolume volume = new ChangingVolume(16 * Mebibyte).Write(Mebibyte + 8192, 4096, seed: 1);
         RunReport backup = await repository.RunAsync(volume);
         string image = repository.PathOf("out");
@@ -141,9 +138,9 @@ public sealed class RestoreTests
     [InlineData(true, "flip")]
     [InlineData(true, "cut")]
     [InlineData(true, "swap")]
-    public async Task DamageIsPinnedToItsBackupsAndMended(bool isEncrypted, string harm)
+    public async Task DamageIsPinnedToItsBackups(bool isEncrypted, string harm)
     {
-        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted);
+        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted, format: 1);
         ChangingVolume volume = new ChangingVolume(3 * Mebibyte).Write(0, 2 * Mebibyte, seed: 1);
         await repository.RunAsync(volume);
         RunReport second = await repository.RunAsync(volume.Write(Mebibyte, 512, seed: 2));
@@ -168,16 +165,14 @@ public sealed class RestoreTests
                 .Select(one => one.GetProperty("isWhole").GetBoolean()));
         }
 
-        RunReport mending = await repository.RunAsync(volume);
-        Assert.Equal((Mebibyte, 1), (mending.ReadBytes, mending.MendedChunks));
-        Assert.Empty(repository.Files("damaged"));
-        (await repository.AskAsync("verify", repository.Key)).Is(0, "whole");
+        repository.IsOfOldRelease = false;
+        await repository.HoldsAsync((await repository.RunAsync(volume)).Backup, volume.Bytes);
     }
 
     [Fact]
     public async Task ATrialRunsTheCheckOnTheImageAndLeavesNothing()
     {
-        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true);
+        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true, format: 1);
         ChangingVolume volume = new ChangingVolume(2 * Mebibyte).Write(0, 4096, seed: 1);
         RunReport backup = await repository.RunAsync(volume);
         using var programs = new TempDirectory();
@@ -225,8 +220,7 @@ public sealed class RestoreTests
             $"consistency frozen\nsize 2097664\nblock 512\nmark {new string('1', 80)}\n0 {name}\n2 {name}\n";
         byte[] file = Checked(text);
         Manifest manifest = Manifest.Parse(file);
-        Assert.Equal(("db/20260301T020000.250Z", Mebibyte + 512), (manifest.Id, manifest.DataBytes));
-        Assert.Equal(file, manifest.ToFile().ToArray());
+        Assert.Equal(("db/20260301T020000.250Z", Mebibyte + 512), (manifest.Id, manifest.Layout.DataBytes));
 
         for (int at = 0; at < file.Length; at++)
         {

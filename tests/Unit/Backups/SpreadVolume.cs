@@ -26,7 +26,7 @@ internal sealed class SpreadVolume(ChangingVolume inner) : IFrozenImage
     {
         using var file = File.OpenHandle(path);
         byte[] found = new byte[expected.Length];
-        foreach (ByteRange part in BackupPlan.Cut(new(0, found.Length), Mebibyte))
+        foreach (ByteRange part in RangeCuts.Cut(new(0, found.Length), Mebibyte))
         {
             _ = RandomAccess.Read(
                 file, found.AsSpan((int)part.OffsetBytes, (int)part.LengthBytes), OuterOf(part.OffsetBytes));
@@ -54,7 +54,7 @@ internal sealed class SpreadVolume(ChangingVolume inner) : IFrozenImage
         (s_places[offsetBytes / Mebibyte] * Mebibyte) + (offsetBytes % Mebibyte);
 
     private static List<ByteRange> Spread(IEnumerable<ByteRange> ranges) => DataRanges.Union(
-        ranges.SelectMany(range => BackupPlan.Cut(range, Mebibyte))
+        ranges.SelectMany(range => RangeCuts.Cut(range, Mebibyte))
             .Select(part => part with { OffsetBytes = OuterOf(part.OffsetBytes) }),
         []);
 }

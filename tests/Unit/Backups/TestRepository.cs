@@ -38,6 +38,11 @@ internal sealed class TestRepository : IDisposable
     /// <summary>Adds to what the next backups say of their volumes.</summary>
     public Func<BackupSource, BackupSource> Describe { get; set; } = source => source;
 
+    /// <summary>Whether the next backups get format 1.</summary>
+    public bool IsOfOldRelease { get; set; }
+
+    public List<string> Warnings { get; } = [];
+
     public TimeSpan CheckpointPause { get; set; } = BackupRun.UsualCheckpointPause;
 
     /// <summary>How long runs and prunes wait for a lock.</summary>
@@ -57,9 +62,9 @@ internal sealed class TestRepository : IDisposable
     /// <summary>The option that opens it.</summary>
     public string[] Key => _isEncrypted ? ["--key-file", PathOf("restore.key")] : [];
 
-    public static async Task<TestRepository> MakeAsync(bool isEncrypted = false, int format = 1)
+    public static async Task<TestRepository> MakeAsync(bool isEncrypted = false, int format = 2)
     {
-        var made = new TestRepository { _isEncrypted = isEncrypted };
+        var made = new TestRepository { _isEncrypted = isEncrypted, IsOfOldRelease = format == 1 };
         string[] naming = isEncrypted ? ["--naming-key-file", made.PathOf("naming.key")] : [];
         (await made.AskAsync("init", [.. made.Key, .. naming, "--format", $"{format}"])).Is(0, "is ready");
         return made;
@@ -119,12 +124,19 @@ internal sealed class TestRepository : IDisposable
         TimeProvider? time = null, bool rewrites = false, CancellationToken ended = default)
     {
         using BackupRepository repository = await OpenAsync();
-        var attendance = new Attendance(time ?? TimeProvider.System, Patience);
+        var attendance = new Attendance(time ?? TimeProvider.System, Patience) { Warn = Warnings.Add };
         await using RepositoryLock held =
             await RepositoryLock.TakeAsync(repository.Store, LockKind.Run, attendance, ended);
         BackupInput[] inputs = Array.ConvertAll(group, one => new BackupInput(
             one.Image, Describe(new(one.Name, Next) { Owner = one.Owner, Settings = Settings })));
         Next = Next.AddDays(1);
+        if (IsOfOldRelease)
+        {
+            string[] members = group.Length == 1 ? [] : [.. group.Select(one => one.Name)];
+            return await Task.WhenAll(inputs.Select(
+                one => FormatOne.StoreAsync(repository, one with { Source = one.Source with { Group = members } })));
+        }
+
         return await new BackupRun(repository, held, attendance)
         {
             ReadsAll = readsAll, Rewrites = rewrites, CheckpointPause = CheckpointPause,

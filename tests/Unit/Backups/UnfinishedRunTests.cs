@@ -14,7 +14,7 @@ public sealed class UnfinishedRunTests
     [Fact]
     public async Task AFirstBackupOfABusyVolumeContinuesAfterItsLastCheckpoint()
     {
-        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true, format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true);
         ChangingVolume volume = await InterruptAsync(repository);
         await repository.RunAsync(new ChangingVolume(Mebibyte) { Id = 8, History = 2 }, "web");
         Assert.Equal(0, (await repository.PruneAsync(s_plain)).DeletedChunks);
@@ -34,7 +34,7 @@ public sealed class UnfinishedRunTests
     [Fact]
     public async Task TheCheckpointOfAVolumeThatIsGoneExpires()
     {
-        using TestRepository repository = await TestRepository.MakeAsync(format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync();
         await InterruptAsync(repository);
         File.SetLastWriteTimeUtc(repository.Files("checkpoints").Single(), DateTime.UtcNow.AddDays(-31));
         await repository.PruneAsync(s_plain);
@@ -44,7 +44,7 @@ public sealed class UnfinishedRunTests
     [Fact]
     public async Task OnlyAFullStoreGivesUpUnfinishedRuns()
     {
-        using TestRepository repository = await TestRepository.MakeAsync(format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync();
         await InterruptAsync(repository);
         using BackupRepository open = await repository.OpenAsync();
         await Pruning.TidyAsync(open, isFull: false, TimeProvider.System, default);
@@ -56,7 +56,7 @@ public sealed class UnfinishedRunTests
     [Fact]
     public async Task DiscardedDataGoesWithoutLargeChanges()
     {
-        using TestRepository repository = await TestRepository.MakeAsync(format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync();
         ChangingVolume volume =
             new ChangingVolume(8 * Mebibyte) { RegionBytes = 4096 }.Write(0, 8 * Mebibyte, seed: 1);
         await repository.RunAsync(volume);
@@ -73,7 +73,7 @@ public sealed class UnfinishedRunTests
     [InlineData(false, "emptied or exchanged")]
     public async Task ARunNoticesThatItsRepositoryHasGone(bool isMoved, string words)
     {
-        using TestRepository repository = await TestRepository.MakeAsync(format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync();
         ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, 512, seed: 1);
         volume.BeforeRead = _ => Task.Run(() =>
         {
@@ -89,7 +89,7 @@ public sealed class UnfinishedRunTests
     [Fact]
     public async Task AStoreThatRefusesAllWritesIsPrunedWithoutALock()
     {
-        using TestRepository repository = await TestRepository.MakeAsync(format: 2);
+        using TestRepository repository = await TestRepository.MakeAsync();
         var volume = new ChangingVolume(Mebibyte);
         await repository.RunAsync(volume.Write(0, 512, seed: 1));
         volume.BeforeRead = async _ => (await repository.AskAsync("prune", "--no-lock")).Is(6, "by a run");

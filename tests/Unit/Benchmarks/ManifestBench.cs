@@ -146,10 +146,10 @@ internal sealed class ManifestBench(IObjectStore files, int chunks) : IObjectSto
     private async Task GenerateAsync(BackupRepository repository)
     {
         List<SectionEntry> sections = [];
-        foreach (ByteRange section in BackupPlan.Cut(new(0, SizeBytes), SectionIndex.SectionBytes))
+        foreach (ByteRange section in RangeCuts.Cut(new(0, SizeBytes), SectionIndex.SectionBytes))
         {
             List<SegmentEntry> segments = [];
-            foreach (long number in BackupPlan.Cut(section, SegmentIndex.SegmentBytes)
+            foreach (long number in RangeCuts.Cut(section, SegmentIndex.SegmentBytes)
                 .Select(part => part.OffsetBytes / SegmentIndex.SegmentBytes))
             {
                 SegmentIndex index = SegmentOf(number);
@@ -169,7 +169,7 @@ internal sealed class ManifestBench(IObjectStore files, int chunks) : IObjectSto
 
         var source = new BackupSource("db", DateTimeOffset.UnixEpoch);
         await repository.PutAsync(
-            new Manifest(source, SizeBytes, BlockBytes, Mark, []) { Sections = sections }, default);
+            new Manifest(source, SizeBytes, BlockBytes, Mark, new PackLayout(sections)), default);
         await FlushAsync(default);
     }
 

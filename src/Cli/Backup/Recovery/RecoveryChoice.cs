@@ -1,4 +1,5 @@
 using Ublk.Backups;
+using Ublk.Backups.Packs;
 using Ublk.Cli.Import;
 using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
@@ -14,7 +15,7 @@ internal sealed class RecoveryChoice(
     private readonly List<string> _notes = [];
     private readonly SortedSet<string> _lost = new(StringComparer.Ordinal);
 
-    /// <summary>The chosen backups, by their volumes' names, without the chunks of format 1.</summary>
+    /// <summary>The chosen backups, by their volumes, without their layouts, which can be huge.</summary>
     public IEnumerable<Manifest> Chosen => _chosen.Values;
 
     /// <summary>What the operator should know about the choice.</summary>
@@ -174,7 +175,7 @@ internal sealed class RecoveryChoice(
                     $"to do without it, add --except {BackupNames.VolumeOf(member)}");
             }
 
-            group.Add(manifest with { Chunks = [] });
+            group.Add(manifest with { Layout = PackLayout.Empty });
         }
 
         return ([.. group], null);

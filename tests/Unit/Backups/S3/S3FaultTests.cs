@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using Ublk.Backups;
+using Ublk.Backups.Chunks;
 using Ublk.Backups.S3;
 using Ublk.Testing;
 using Xunit;
@@ -75,7 +76,8 @@ public sealed class S3FaultTests : IDisposable
     public async Task TheLargestManifestIsNotTooLongToRead()
     {
         Serve(
-            $"HTTP/1.1 200 X\r\nContent-Length: {74L * Manifest.MaxChunks}\r\n\r\ncut", Answer(200, "whole"));
+            $"HTTP/1.1 200 X\r\nContent-Length: {74L * ChunkLayout.MaxChunks}\r\n\r\ncut",
+            Answer(200, "whole"));
         Assert.Equal("whole"u8.ToArray(), await _store.GetAsync("a", default));
     }
 

@@ -1,11 +1,10 @@
-using Ublk.Common;
 using Ublk.Uring;
 
-namespace Ublk.ControlPlane.Control;
+namespace Ublk.Common;
 
 /// <summary>
-/// Paces requests by the size of their replies. That size is known only afterwards, so a request pays for the
-/// most that it may get, and the rest is given back. Any thread.
+/// Paces requests by their size. If that is known only afterwards, a request pays for the most that it may
+/// get, and the rest is given back. Any thread.
 /// </summary>
 /// <param name="bytesPerSecond">0 for no limit.</param>
 internal sealed class BandwidthLimit(long bytesPerSecond, TimeProvider time)
@@ -24,14 +23,17 @@ internal sealed class BandwidthLimit(long bytesPerSecond, TimeProvider time)
 
     public long ReceivedBytes => Volatile.Read(ref _receivedBytes);
 
+    /// <summary>Waits until the limit allows a request of a known size.</summary>
+    public Task PayAsync(int bytes, CancellationToken ended) => _turns.RunAsync(async () =>
+    {
+        await Polling.WhileAsync(() => bytesPerSecond > 0 && Add(0) < 0, s_lookPause, time, ended);
+        _ = Add(-bytes);
+    });
+
     /// <summary>Sends a request when the limit allows it, and returns the size of its reply.</summary>
     public async Task<int> RunAsync(int mostBytes, Func<Task<int>> request, CancellationToken ended)
     {
-        await _turns.RunAsync(async () =>
-        {
-            await Polling.WhileAsync(() => bytesPerSecond > 0 && Add(0) < 0, s_lookPause, time, ended);
-            _ = Add(-mostBytes);
-        });
+        await PayAsync(mostBytes, ended);
         int bytes = await request();
         _ = Add(mostBytes - bytes);
         _ = Interlocked.Add(ref _receivedBytes, bytes);
