@@ -98,7 +98,9 @@ internal sealed class BackupImage : IFrozenImage
         ChangeMark since, CancellationToken cancellationToken) =>
         Task.FromResult<IReadOnlyList<ByteRange>?>(since == Mark ? [] : null);
 
-    /// <summary>Lets a restored volume's first backup build on this one, if the repository takes writes.</summary>
+    /// <summary>
+    /// Lets a restored volume's first backup build on this one, if the repository takes writes.
+    /// </summary>
     /// <param name="mark">The moment at which that volume had exactly these bytes.</param>
     public async Task BequeathAsync(ChangeMark mark, int blockBytes, CancellationToken ended)
     {

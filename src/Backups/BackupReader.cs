@@ -39,7 +39,8 @@ internal sealed class BackupReader(BackupRepository repository, Manifest manifes
 
     /// <summary>The segments that use some packs or chunks, or whose section is lost.</summary>
     public ValueTask<List<long>> SegmentsOfAsync(Func<ChunkName, bool> isWanted, CancellationToken ended) =>
-        manifest.Layout.OutlineAsync(_indexes, ended).Where(segment => segment.Objects?.Any(isWanted) != false)
+        manifest.Layout.OutlineAsync(_indexes, ended)
+            .Where(segment => segment.Objects?.Any(isWanted) != false)
             .Select(segment => segment.Number).ToListAsync(ended);
 
     /// <exception cref="DamageException">An index is missing or damaged.</exception>

@@ -51,6 +51,9 @@ internal sealed partial class BackupRepository : IDisposable
     /// <summary>The address as a word of a command in a message.</summary>
     public string Word => BackupNames.WordOf(Address);
 
+    /// <summary>The command that reads all its backups.</summary>
+    public string VerifyLine => $"qublk backup verify {Word}{(Config.IsEncrypted ? " --key-file FILE" : "")}";
+
     /// <summary>The naming key, once it is unlocked; null for a plain repository.</summary>
     public NamingKey? NamingKey => _namingKey;
 
@@ -210,8 +213,10 @@ internal sealed partial class BackupRepository : IDisposable
         };
 
     public DamageException NotWhole(string backup, string problem) =>
-        new($"backup {backup} is not whole: {problem}; to see which are: qublk backup verify {Word}" +
-            (Config.IsEncrypted ? " --key-file FILE" : "")) { Loss = (Address, backup) };
+        new($"backup {backup} is not whole: {problem}; to see which are: {VerifyLine}")
+        {
+            Loss = (Address, backup),
+        };
 
     public Task PutAsync(Manifest manifest, CancellationToken ended) =>
         Store.PutAsync(Backups + manifest.Id, manifest.ToFile(_namingKey), ended);

@@ -160,6 +160,8 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         if (damaged > 0)
         {
             await OnDamaged(last!.Parent.Id);
+            attendance.Warn($"{last.Parent.Id} has damaged packs, so older backups may have too. The new " +
+                $"one does without them; to see which are whole: {repository.VerifyLine}");
         }
 
         Increment? since = ReadsAll ? null : last;
@@ -186,7 +188,8 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         {
             Repository = repository.Address, Backup = manifest.Id, TakenAt = source.TakenAt,
             Parent = whyFull is null ? since!.Parent.Id : null, WhyFull = whyFull,
-            SizeBytes = image.SizeBytes, DataBytes = manifest.Layout.DataBytes, ReadBytes = transfer.ReadBytes,
+            SizeBytes = image.SizeBytes, DataBytes = manifest.Layout.DataBytes,
+            ReadBytes = transfer.ReadBytes,
             StoredBytes = transfer.StoredBytes, StoredChunks = transfer.Stored.Count,
             MendedChunks = mended.Length, CheckedBytes = check.ReadBytes, DamagedPacks = damaged,
             IsProtected = false,
@@ -230,7 +233,8 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         // A checkpoint is an interrupted run, or the backup from which the volume was restored.
         Increment? known = await IncrementOfAsync(
             image, await _unfinished.CheckpointOfAsync(image.Mark.Volume, ended), ended);
-        bool isBackup = known is not null && await repository.ReadHeadAsync(known.Parent.Id, ended) is not null;
+        bool isBackup =
+            known is not null && await repository.ReadHeadAsync(known.Parent.Id, ended) is not null;
         return (known, isBackup ? null : whyFull ?? "it is the first backup of this volume here");
     }
 

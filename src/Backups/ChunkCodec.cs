@@ -76,7 +76,8 @@ internal sealed class ChunkCodec(
         bool isWhole;
         try
         {
-            isWhole = decoder.Decompress(packed, plain, out int read, out int written) == OperationStatus.Done &&
+            isWhole =
+                decoder.Decompress(packed, plain, out int read, out int written) == OperationStatus.Done &&
                 read == packed.Length && written == plain.Length;
         }
         catch (Exception failure) when (failure is IOException or InvalidDataException)

@@ -11,7 +11,8 @@ internal sealed record SegmentOutline(
 /// <summary>Some of the objects that a backup needs.</summary>
 /// <param name="Index">The index that lists them, which backups may share; null for none.</param>
 /// <param name="ReadAsync">Fails with a <see cref="DamageException"/> if that index is lost.</param>
-internal sealed record ObjectList(Blob? Index, Func<CancellationToken, Task<IEnumerable<ChunkName>>> ReadAsync);
+internal sealed record ObjectList(
+    Blob? Index, Func<CancellationToken, Task<IEnumerable<ChunkName>>> ReadAsync);
 
 /// <summary>Where the bytes of a backup lie. Each format has its own.</summary>
 internal interface IBackupLayout

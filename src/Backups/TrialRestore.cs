@@ -26,6 +26,27 @@ internal sealed class TrialRestore(
             $"--check: '{name}' is not an executable file",
             "it gets the image as its only argument, so put a command with options into a script");
 
+    /// <summary>Sums up a trial or a verification; null if all is well.</summary>
+    public static CommandException? FailureOf(IReadOnlyList<(BackupState State, string? Refusal)> results)
+    {
+        if (results.Select(one => one.State).Where(state => !state.IsWhole).ToArray() is [_, ..] damaged)
+        {
+            string problem = damaged is [var only]
+                ? $"backup {only.Backup} is not whole: {only.Problem}"
+                : $"{damaged.Length} of {results.Count} backups are not whole";
+            return new(
+                ExitCode.BadImage, problem, "the next 'backup run' stores again what the volume still has");
+        }
+
+        string[] refusals =
+        [
+            .. from one in results
+               where one.Refusal is not null
+               select $"backup {one.State.Backup} was restored, but its check failed: {one.Refusal}",
+        ];
+        return refusals is [] ? null : new(ExitCode.Failure, string.Join("; ", refusals));
+    }
+
     /// <summary>Tries a backup, together with the others of its group.</summary>
     /// <returns>Their states, and why the check program has refused each, if it has.</returns>
     public async Task<List<(BackupState State, string? Refusal)>> RunAsync(

@@ -444,7 +444,8 @@ internal static class AdminTables
         { Restore: { Problem: null } restore } =>
             $"getting the contents of snapshot {restore.Snapshot}{Written(volume)}",
         { Restore: { } restore } =>
-            $"left with a part of snapshot {restore.Snapshot}; see 'qublk volume explain {volume.Name}'",
+            $"left with a part of {(restore.IsOfBackup == true ? "backup" : "snapshot")} " +
+            $"{restore.Snapshot}; see 'qublk volume explain {volume.Name}'",
         { Filling: null } => StandbyTables.RoleOf(volume),
         _ => $"not yet filled from {volume.Filling}{Written(volume)}; if its 'volume create' was cut off, " +
             $"repeat it, or give up: qublk volume delete {volume.Name}",

@@ -1,3 +1,4 @@
+using Ublk.Cli.Backup;
 using Ublk.Node.Services.Host;
 using Ublk.Node.Snapshots.Scheduling;
 using Ublk.Node.Snapshots.Storage;
@@ -36,7 +37,7 @@ internal static class Program
             Restart();
         }
 
-        if (ChildCommand.IsThisProcess)
+        if (arguments is [BackupChild.Verb])
         {
             // With the daemon's mark, a backup could dirty the memory that is kept for write-back.
             if (ProcessSetup.IsIoFlusher && ProcessSetup.ClearIoFlusher() >= 0)
@@ -44,7 +45,9 @@ internal static class Program
                 Restart();
             }
 
-            ChildCommand.Follow();
+            TrustNoAuthorityOfTheHost();
+            return await BackupChild.ServeAsync(
+                (order, tell, over) => new OrderedWork(order, tell, TimeProvider.System, over).RunAsync());
         }
 
         TrustNoAuthorityOfTheHost();

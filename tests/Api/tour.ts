@@ -151,6 +151,7 @@ async function snapshots() {
   const [cut] = await ok(() => api.POST("/v1/group-readings", { body: { volumes: ["copy"], local: true } }));
   await ok(() => api.DELETE("/v1/readings/{reading}", { params: { path: { reading: cut.id } } }));
   await ok(() => api.POST("/v1/volumes/{name}/detach", { ...copy, body: {} }));
+  await refill("copy", block);
   await finish(() => api.POST("/v1/rollbacks", { body: { snapshots: ["copy@first"], skipsUndo: true } }));
   await ok(() => api.POST("/v1/volumes/{name}/snapshots/{snapshot}/keep", first));
   await ok(() => api.DELETE("/v1/volumes/{name}/snapshots/{snapshot}", first));
@@ -161,6 +162,21 @@ async function snapshots() {
   await ok(() => api.GET("/v1/watch", { params: { query: { after: revision } } }),
     (now) => now.volumes.some((volume) => volume.name === "old"));
   await ok(() => api.DELETE("/v1/volumes/{name}", of("old")));
+}
+
+async function refill(name: string, block: Buffer) {
+  const body = { volumes: [{ volume: name, backup: "tour" }], skipsUndo: true };
+  const half = await ok(() => api.POST("/v1/refills", { body }));
+  await ok(() => api.DELETE("/v1/refills/{fill}", { params: { path: { fill: half.id } } }));
+  const path = { name, fill: (await ok(() => api.POST("/v1/refills", { body }))).id };
+  const { ranges } = await ok(() =>
+    api.POST("/v1/volumes/{name}/refills/{fill}/ranges", { params: { path }, body: {} }));
+  assert(ranges.length > 0);
+  await ok(() => api.PUT("/v1/volumes/{name}/refills/{fill}/bytes/{offset}", {
+    params: { path: { ...path, offset: 0 } }, body: "", bodySerializer: () => block,
+    headers: { "Content-Type": "application/octet-stream" },
+  }));
+  await ok(() => api.POST("/v1/refills/{fill}/end", { params: { path } }));
 }
 
 async function schedules(volume: typeof db) {
@@ -181,6 +197,7 @@ async function schedules(volume: typeof db) {
     params, body: { selector, backups: { repository, at: "02:30" } },
   }));
   assert.equal((await ok(() => api.GET("/v1/schedules"))).length, 2);
+  await ok(() => api.POST("/v1/backup-runs", { body: { schedule: "gold" } }));
   await ok(() => api.DELETE("/v1/snapshot-schedules/{schedule}", { params }));
   await ok(() => api.DELETE("/v1/backup-schedules/{schedule}", { params }));
 }

@@ -17,7 +17,7 @@ AutoReqProv: no
 # By the libraries' names, which all distributions share. .NET loads OpenSSL at run time.
 Requires: libc.so.6(GLIBC_@GLIBC@)(64bit), libm.so.6()(64bit), libssl.so.3()(64bit), bash
 Requires(pre,preun): coreutils, sed
-Recommends: ca-certificates, kmod, xfsprogs
+Recommends: ca-certificates, kmod, tzdata, xfsprogs
 Suggests: bash-completion, cryptsetup, e2fsprogs, nbdfuse, nftables, qemu-img
 
 %description

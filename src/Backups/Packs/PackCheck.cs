@@ -55,7 +55,7 @@ internal sealed class PackCheck(
         catch (OperationCanceledException) when (!ended.IsCancellationRequested)
         {
             attendance.Remark($"there is no time to check all that is due of {parent.Id}; to check all: " +
-                $"qublk backup verify {repository.Word}");
+                repository.VerifyLine);
         }
 
         damaged.AddRange(verification.Damaged);

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json.Serialization;
+using Ublk.Cli.Backup;
 using Ublk.Cli.Help;
 using Ublk.Cli.Snapshot;
 using Ublk.Cli.Volume;
@@ -28,7 +29,7 @@ internal sealed class ApplyCommand
     };
 
     public Command Build() =>
-        new Verb("apply", "Create and change volumes and services as a file describes them",
+        new Verb("apply", "Create and change volumes, services and schedules from a file",
         "The command first shows what differs. Volumes and settings that the file does not name stay as " +
         "they are.",
         examples: ["apply volumes.yaml --dry-run", "apply volumes.yaml --yes"])
@@ -138,11 +139,24 @@ internal sealed class ApplyCommand
                     await ScheduleLosses.OfLabelsAsync(session, found, step.Wanted.Labels),
                 { Kind: StepKind.SetStandby } =>
                     await Losses.OfPointsAsync(session, step.Found!.Standby!, step.Wanted.Standby!),
+                { Kind: StepKind.SetSchedule } => await LossOfScheduleAsync(session, step.Wanted),
                 _ => null,
             });
         }
 
         return losses.OfType<string>();
+    }
+
+    // Also refuses a backup schedule that would fail on this host, before anything is changed.
+    private static async Task<string?> LossOfScheduleAsync(AdminSession session, VolumeSpec entry)
+    {
+        if (entry.Schedule!.Backups is { } backups)
+        {
+            await BackupScheduleOptions.RequireUsableAsync(backups, session.Context.Time, session.Ended);
+        }
+
+        return await new ScheduleLosses(session, entry.Schedule).FindAsync() is { } loss
+            ? $"{entry.Title} {loss}" : null;
     }
 
     private static void Show(ApplyPlan plan, Output output)
@@ -153,8 +167,8 @@ internal sealed class ApplyCommand
             {
                 StepKind.Create or StepKind.CreateStandby or StepKind.AddReplica or StepKind.Attach
                     or StepKind.CreateService => $"+ {step}",
-                StepKind.Delete or StepKind.RemoveReplica or StepKind.Detach or StepKind.DeleteService =>
-                    $"- {step}",
+                StepKind.Delete or StepKind.RemoveReplica or StepKind.Detach or StepKind.DeleteService
+                    or StepKind.DeleteSchedule => $"- {step}",
                 _ => $"~ {step}",
             });
         }
@@ -226,7 +240,7 @@ internal sealed record ApplyReport(
 
 /// <summary>A step as JSON.</summary>
 /// <param name="Volume">
-/// The name of the volume or, for an action that ends in -service, of the service.
+/// The name of the volume or, for an action that ends in -service or -schedule, of that.
 /// </param>
 internal sealed record StepReport(string Volume, string Action, string Text);
 

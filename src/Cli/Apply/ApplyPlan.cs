@@ -32,10 +32,12 @@ internal enum StepKind
     Attach,
     SetService,
     CreateService,
+    DeleteSchedule,
+    SetSchedule,
     Delete,
 }
 
-/// <summary>One change of one volume or service.</summary>
+/// <summary>One change of one volume, service or schedule.</summary>
 /// <param name="Found">The volume as it is; null if it does not exist yet.</param>
 /// <param name="Text">What it does, in words.</param>
 internal sealed record ApplyStep(StepKind Kind, VolumeSpec Wanted, VolumeView? Found, string Text)
@@ -71,7 +73,7 @@ internal sealed record ApplyStep(StepKind Kind, VolumeSpec Wanted, VolumeView? F
         return step with { Text = Text, Replica = step.Replica with { Node = Replica.Node } };
     }
 
-    public override string ToString() => $"{(Wanted.Service is null ? "" : "service ")}{Wanted.Name}: {Text}";
+    public override string ToString() => $"{(Wanted.IsVolume ? Wanted.Name : Wanted.Title)}: {Text}";
 }
 
 /// <summary>What it takes to bring volumes to a described state.</summary>

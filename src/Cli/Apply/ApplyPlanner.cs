@@ -22,24 +22,32 @@ internal sealed partial class ApplyPlanner
     {
         (_wanted, _cluster, _room) = (wanted, cluster, room);
         _found =
-            cluster.Volumes.FirstOrDefault(volume => volume.Name == wanted.Name && wanted.Service is null);
+            cluster.Volumes.FirstOrDefault(volume => volume.Name == wanted.Name && wanted.IsVolume);
     }
 
     /// <summary>The plan for some volumes. The cluster's other volumes have no steps.</summary>
     /// <param name="mayMove">Whether volumes with automatic failover are moved to the described node.</param>
-    public static ApplyPlan Plan(IEnumerable<VolumeSpec> volumes, ClusterView cluster, bool mayMove)
+    /// <param name="schedules">The cluster's named schedules.</param>
+    public static ApplyPlan Plan(
+        IEnumerable<VolumeSpec> volumes, ClusterView cluster, bool mayMove,
+        params IReadOnlyList<NamedSchedule> schedules)
     {
         VolumeSpec[] file = [.. volumes];
-        cluster = AfterDeletions(cluster, [.. file.Where(one => one.Service is not null)]);
+        cluster = GroupPlanner.AfterDeletions(cluster, [.. file.Where(one => one.Service is not null)]);
         var room = new PlannedCapacity(cluster);
         ApplyPlanner[] planners = [.. file.Select(volume => new ApplyPlanner(volume, cluster, room))];
 
         // New volumes take their room first, as they do when the steps are done.
         foreach (ApplyPlanner planner in planners.OrderBy(one => one._found is not null))
         {
+            var group = new GroupPlanner(planner, planner._wanted, file, cluster);
             if (planner._wanted.Service is { } service)
             {
-                planner.PlanService(service, file);
+                group.PlanService(service, room);
+            }
+            else if (planner._wanted.Schedule is { } schedule)
+            {
+                group.PlanSchedule(schedule, schedules);
             }
             else
             {
@@ -54,6 +62,16 @@ internal sealed partial class ApplyPlanner
             IsInDoubt = planners.Any(one => one._problems.Count > 0) &&
                 cluster.Nodes.Any(node => !node.IsReachable),
         };
+    }
+
+    public void Add(StepKind kind, string text) => _steps.Add(Step(kind, text));
+
+    public void Refuse(string key, string? problem)
+    {
+        if (problem is not null)
+        {
+            _problems.Add(new FileProblem(_wanted.LineOf(key), $"{_wanted.Title}: {problem}"));
+        }
     }
 
     private void PlanVolume(bool mayMove)
@@ -228,7 +246,7 @@ internal sealed partial class ApplyPlanner
         {
             JobView[] jobs =
             [
-                .. _cluster.Jobs.Where(job => job.Stage == JobStage.Running &&
+                .. _cluster.Jobs.Where(job => job.IsInTheWay() &&
                     job.KnownKind() is not (JobKind.CatchUp or JobKind.Scrub or JobKind.ScheduledScrub)),
             ];
             bool IsOwn(JobView one) =>
@@ -245,16 +263,5 @@ internal sealed partial class ApplyPlanner
         }
     }
 
-    private void Add(StepKind kind, string text) => _steps.Add(Step(kind, text));
-
     private ApplyStep Step(StepKind kind, string text) => new(kind, _wanted, _found, text);
-
-    private void Refuse(string key, string? problem)
-    {
-        if (problem is not null)
-        {
-            string kind = _wanted.Service is null ? "volume" : "service";
-            _problems.Add(new FileProblem(_wanted.LineOf(key), $"{kind} {_wanted.Name}: {problem}"));
-        }
-    }
 }

@@ -1,4 +1,5 @@
 using Ublk.Cli.Service;
+using Ublk.Cli.Snapshot;
 using Ublk.Cli.Standby;
 using Ublk.Cli.Volume;
 using Ublk.Common;
@@ -91,7 +92,7 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
     public async Task SettleAsync()
     {
         foreach (VolumeSpec volume in file.Volumes.Where(
-            volume => wait.IsFull && volume is { IsAbsent: false, Service: null }))
+            volume => wait.IsFull && volume is { IsAbsent: false, IsVolume: true }))
         {
             _ = await session.SettleAsync(
                 wait, await session.Cluster.CallAsync(VolumeApi.Volume.For(volume.Name), session.Ended));
@@ -119,7 +120,9 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
                 "see 'qublk status'");
         }
 
-        return ApplyPlanner.Plan(volumes, cluster, mayMove);
+        IReadOnlyList<NamedSchedule> schedules = volumes.All(one => one.Schedule?.Name is null) ? []
+            : await session.Cluster.CallAsync(SnapshotApi.Schedules, session.Ended);
+        return ApplyPlanner.Plan(volumes, cluster, mayMove, schedules);
     }
 
     private async Task<ApplyPlan> SettledPlanAsync(IReadOnlyList<VolumeSpec> volumes)
@@ -193,6 +196,8 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
             StepKind.SetService =>
                 RunAsync(cluster.CallAsync(ServiceApi.SetService.For(name), wanted.Service!, ended)),
             StepKind.DeleteService => cluster.CallAsync(ServiceApi.DeleteService.For(name), ended),
+            StepKind.SetSchedule => session.SetAsync(wanted.Schedule!),
+            StepKind.DeleteSchedule => session.ClearAsync(wanted.Schedule!),
             _ => throw new InvalidOperationException($"{step.Kind} is no request"),
         };
     }

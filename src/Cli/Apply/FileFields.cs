@@ -105,6 +105,16 @@ internal sealed class FileFields
         return [.. items.Select(item => (item as FileValue.Scalar)?.Text?.Trim()).OfType<string>()];
     }
 
+    /// <summary>A list of entries that have keys.</summary>
+    /// <param name="examples">Some of those keys, for the message.</param>
+    public IEnumerable<FileValue.Mapping> Mappings(string key, string examples)
+    {
+        IReadOnlyList<FileValue>? items = (this[key] as FileValue.Sequence)?.Items;
+        Refuse(key, this[key] is null || items?.All(one => one is FileValue.Mapping) == true ? null
+            : $"write a list of {key}, each with keys such as {examples}");
+        return items?.OfType<FileValue.Mapping>() ?? [];
+    }
+
     public int? Number(string key, int most, int least = 1) => Parsed<int>(
         key, $"a whole number from {least} to {most}",
         text =>

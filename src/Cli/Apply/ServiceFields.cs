@@ -17,13 +17,9 @@ internal static class ServiceFields
 
     public static List<VolumeSpec> Read(FileFields top, FileProblems problems)
     {
-        IReadOnlyList<FileValue>? items = (top[Key.Services] as FileValue.Sequence)?.Items;
-        bool isList = top[Key.Services] is null || items?.All(one => one is FileValue.Mapping) == true;
-        top.Refuse(Key.Services, isList ? null
-            : $"write a list of services, each with keys such as '{Key.Name}' and '{Key.Volumes}'");
         List<VolumeSpec> services = [];
         var names = new HashSet<string>(StringComparer.Ordinal);
-        foreach (FileValue.Mapping item in items?.OfType<FileValue.Mapping>() ?? [])
+        foreach (FileValue.Mapping item in top.Mappings(Key.Services, $"'{Key.Name}' and '{Key.Volumes}'"))
         {
             var fields = new FileFields(item, s_keys, problems);
             VolumeSpec service = ServiceOf(fields);

@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json.Nodes;
+using Ublk.Cli.Snapshot;
 using Ublk.Cli.Volume;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
@@ -15,8 +16,10 @@ internal static class VolumeExport
     /// <param name="volumes">The volumes; half made ones and that of a drill are left out.</param>
     /// <param name="isJson">Whether to write JSON instead of YAML.</param>
     /// <param name="services">Those whose volumes are all described are described too.</param>
+    /// <param name="named">The same goes for these schedules.</param>
     public static string Of(
-        IReadOnlyList<VolumeView> volumes, bool isJson, params IReadOnlyList<ServiceView> services)
+        IReadOnlyList<VolumeView> volumes, bool isJson, IReadOnlyList<ServiceView>? services = null,
+        IReadOnlyList<NamedSchedule>? named = null)
     {
         JsonObject[] all =
         [
@@ -25,13 +28,24 @@ internal static class VolumeExport
         ];
         JsonObject[] whole =
         [
-            .. services.Where(one => one.Volumes.Count == volumes.Count(volume => volume.Service == one.Name))
+            .. (services ?? [])
+                .Where(one => one.Volumes.Count == volumes.Count(volume => volume.Service == one.Name))
                 .Select(ServiceFields.Of),
         ];
         var lists = new JsonObject { [Key.Volumes] = new JsonArray([.. all]) };
         if (whole.Length > 0)
         {
             lists[Key.Services] = new JsonArray([.. whole]);
+        }
+
+        HashSet<string> described = [.. volumes.Select(one => one.Name)];
+        foreach (IGrouping<string, NamedSchedule> kind in volumes.SelectMany(one => one.AllSchedules())
+            .Where(one => one.Name is null)
+            .Concat((named ?? []).Where(one => described.IsSupersetOf(one.Matches ?? [])))
+            .Where(one => one is not { Volumes: [], Selector: null })
+            .GroupBy(ScheduleFields.ListOf, StringComparer.Ordinal))
+        {
+            lists[kind.Key] = new JsonArray([.. kind.Select(ScheduleFields.Of)]);
         }
 
         if (isJson)
@@ -42,8 +56,8 @@ internal static class VolumeExport
         var text = new StringBuilder();
         foreach ((string key, JsonNode? list) in lists)
         {
-            _ = text.Append('\n').Append(key).Append(all.Length == 0 ? ": []" : ":");
-            foreach (JsonNode? entry in list!.AsArray())
+            _ = text.Append('\n').Append(key).Append(list!.AsArray().Count == 0 ? ": []" : ":");
+            foreach (JsonNode? entry in list.AsArray())
             {
                 WriteYaml(text, entry!.AsObject(), "  - ");
             }

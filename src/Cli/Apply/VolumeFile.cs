@@ -13,7 +13,7 @@ internal enum EntryState
     Absent,
 }
 
-/// <summary>A file that describes volumes and services (docs/reference/volume-file.md).</summary>
+/// <summary>A file that describes volumes, services and schedules (docs/reference/volume-file.md).</summary>
 /// <param name="Name">Its name, for messages.</param>
 internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes)
 {
@@ -70,20 +70,21 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
 
     private static List<VolumeSpec> VolumesOf(FileValue whole, FileProblems problems)
     {
-        FileFields? top =
-            whole is FileValue.Mapping keys ? new(keys, [Key.Volumes, Key.Services], problems) : null;
-        if (((FileValue?[])[top?[Key.Volumes], top?[Key.Services]]).OfType<FileValue.Sequence>()
+        string[] lists = [Key.Volumes, Key.Services, .. ScheduleFields.Lists];
+        FileFields? top = whole is FileValue.Mapping keys ? new(keys, lists, problems) : null;
+        if (lists.Select(key => top?[key]).OfType<FileValue.Sequence>()
             .FirstOrDefault(one => one.Items.Count > ClusterRules.MaxVolumes) is { } tooLong)
         {
             throw new FileSyntaxException(
                 tooLong.Line, $"the file is too large: a list has at most {ClusterRules.MaxVolumes} entries");
         }
 
-        List<VolumeSpec> services = top is null ? [] : ServiceFields.Read(top, problems);
+        List<VolumeSpec> others =
+            top is null ? [] : [.. ServiceFields.Read(top, problems), .. ScheduleFields.Read(top, problems)];
         FileValue? list = top?[Key.Volumes];
-        if (list is null && services.Count > 0)
+        if (list is null && others.Count > 0)
         {
-            return services;
+            return others;
         }
 
         if (list is not FileValue.Sequence sequence)
@@ -110,7 +111,7 @@ internal sealed record VolumeFile(string Name, IReadOnlyList<VolumeSpec> Volumes
             }
         }
 
-        return [.. volumes.Values, .. services];
+        return [.. volumes.Values, .. others];
     }
 
     private static VolumeSpec? VolumeOf(FileFields fields, FileProblems problems)

@@ -11,6 +11,8 @@ internal static class VolumeKeys
 {
     public const string Volumes = "volumes";
     public const string Services = "services";
+    public const string SnapshotSchedules = "snapshot-schedules";
+    public const string BackupSchedules = "backup-schedules";
     public const string Units = "units";
     public const string Address = "address";
     public const string Check = "check";
@@ -100,12 +102,27 @@ internal sealed record VolumeSpec
     /// <summary>If it is not null, the entry describes this service instead of a volume.</summary>
     public ServiceRequest? Service { get; init; }
 
+    /// <summary>If it is not null, the entry describes this schedule instead of a volume.</summary>
+    public NamedSchedule? Schedule { get; init; }
+
+    public bool IsVolume => Service is null && Schedule is null;
+
+    /// <summary>What messages call the entry.</summary>
+    public string Title => (Service, Schedule) switch
+    {
+        ({ }, _) => $"service {Name}",
+        (_, { } schedule) => $"{(schedule.Backups is null ? "snapshot" : "backup")} schedule " +
+            (schedule.Name ?? $"of volume {Name}"),
+        _ => $"volume {Name}",
+    };
+
     /// <summary>The line of each key in its file.</summary>
     public IReadOnlyDictionary<string, int> Lines { get; init; } =
         new Dictionary<string, int>(StringComparer.Ordinal);
 
-    /// <summary>The line of a key, or else that of the volume's name.</summary>
-    public int LineOf(string key) => Lines.GetValueOrDefault(key, Lines.GetValueOrDefault(VolumeKeys.Name));
+    /// <summary>The line of a key, or else that of the entry's name or volumes.</summary>
+    public int LineOf(string key) => Lines.GetValueOrDefault(
+        key, Lines.GetValueOrDefault(VolumeKeys.Name, Lines.GetValueOrDefault(VolumeKeys.Volumes)));
 
     /// <summary>The request that creates it.</summary>
     public VolumeRequest ToRequest()

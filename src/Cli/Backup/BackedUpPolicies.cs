@@ -17,16 +17,11 @@ internal sealed record BackedUpPolicies(
     public static async Task<BackedUpPolicies> OfAsync(
         VolumeView volume, AdminClient cluster, CancellationToken ended)
     {
-        NamedSchedule[] all =
-        [
-            new() { Snapshots = volume.SnapshotSchedule }, new() { Backups = volume.BackupSchedule },
-            .. volume.Schedules ?? [],
-        ];
         return new BackedUpPolicies(
             [
-                .. all.Where(one => one is not { Snapshots: null, Backups: null }).Select(one => one with
+                .. volume.AllSchedules().Select(one => one with
                 {
-                    LastRun = null,
+                    Volumes = one.Name is null ? null : one.Volumes, LastRun = null,
                     Backups = one.Backups is null
                         ? null : one.Backups with { Node = null, IsStranded = null },
                 }),
@@ -56,35 +51,15 @@ internal sealed record BackedUpPolicies(
         }
     }
 
-    /// <summary>The command that sets a schedule.</summary>
-    /// <param name="volume">Whose it is, if it has no name.</param>
-    public static string LineOf(NamedSchedule schedule, string volume)
-    {
-        string words = schedule.Name is null ? volume : NamedScheduleOptions.WordsOf(schedule);
-        if (schedule.Snapshots is not { } kept)
-        {
-            return BackupScheduleOptions.LineOf(words, schedule.Backups!);
-        }
-
-        (string Option, int? Count)[] counts =
-        [
-            ("hourly", kept.Hourly), ("daily", kept.Daily), ("weekly", kept.Weekly),
-            ("monthly", kept.Monthly), ("yearly", kept.Yearly),
-        ];
-        return $"qublk snapshot schedule set {words}" +
-            string.Concat(counts.Where(one => one.Count > 0).Select(one => $" --{one.Option} {one.Count}"));
-    }
-
     /// <summary>The commands that give a restored volume the schedules which its labels do not.</summary>
     /// <param name="present">The named schedules of today. Their former counts might delete backups.</param>
     public IEnumerable<string> LinesFor(
         string original, string restored, IReadOnlyList<NamedSchedule> present) =>
         from one in Schedules
         where one.Name is null || one.Volumes?.Contains(original, StringComparer.Ordinal) == true
-        let now = present.FirstOrDefault(
-            other => other.Name == one.Name && other.Backups is null == one.Backups is null)
+        let now = present.FirstOrDefault(one.IsSameAs)
         let volumes = (now?.Volumes ?? []).Union([restored], StringComparer.Ordinal)
-        select LineOf((now ?? one) with { Volumes = [.. volumes] }, restored);
+        select ScheduleWords.LineOf((now ?? one) with { Volumes = [.. volumes] });
 
     /// <summary>Whether a backup schedule or the service has another volume by its name.</summary>
     public bool Lists(string volume) => Service?.Volumes.Any(one => one.Volume == volume) == true ||

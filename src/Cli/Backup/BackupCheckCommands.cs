@@ -201,13 +201,12 @@ internal sealed class BackupCheckCommands
             }
         }
 
-        List<string> refusals = [];
-        IReadOnlyList<BackupState> states;
+        List<(BackupState State, string? Refusal)> results;
         try
         {
             IObjectStore store = session.OpenStore();
             address = store.Address;
-            states = await JudgeAsync(session, store, refusals);
+            results = await JudgeAsync(session, store);
         }
         catch (Exception failure)
             when (ExitCodes.Of(failure) is not null && !session.Ended.IsCancellationRequested)
@@ -216,31 +215,24 @@ internal sealed class BackupCheckCommands
             throw;
         }
 
-        BackupState[] damaged = [.. states.Where(one => !one.IsWhole)];
+        BackupState[] states = [.. results.Select(Shown)];
         foreach (BackupState tried in states)
         {
             // A group is of use only as a whole.
-            await RecordAsync(tried.Backup, tried.Problem ?? damaged.FirstOrDefault()?.Problem);
+            await RecordAsync(
+                tried.Backup, tried.Problem ?? Array.Find(states, one => !one.IsWhole)?.Problem);
         }
 
-        if (damaged.Length > refusals.Count)
-        {
-            string problem = damaged is [var only]
-                ? $"backup {only.Backup} is not whole: {only.Problem}"
-                : $"{damaged.Length} of {states.Count} backups are not whole";
-            return session.Output.Fail(
-                ExitCode.BadImage,
-                $"{problem}; the next 'backup run' stores again what the volume still has");
-        }
-
-        return refusals.Count > 0
-            ? session.Output.Fail(ExitCode.Failure, string.Join("; ", refusals))
-            : (int)ExitCode.Success;
+        return TrialRestore.FailureOf(results) is { } failed ? throw failed : (int)ExitCode.Success;
     }
 
+    private static BackupState Shown((BackupState State, string? Refusal) result) => result.Refusal is null
+        ? result.State
+        : result.State with { Problem = $"it was restored, but its check failed: {result.Refusal}" };
+
     // Prints the states too.
-    private async Task<IReadOnlyList<BackupState>> JudgeAsync(
-        RepositorySession session, IObjectStore store, List<string> refusals)
+    private async Task<List<(BackupState State, string? Refusal)>> JudgeAsync(
+        RepositorySession session, IObjectStore store)
     {
         bool isQuick = session.Value(_quick), isTrial = session.Value(_restore);
         using BackupRepository repository = await session.OpenAsync(store);
@@ -255,25 +247,27 @@ internal sealed class BackupCheckCommands
             await repository.UnlockReadingAsync(session.Value(KeyFile), session.Ended);
         }
 
-        IReadOnlyList<BackupState> states = await session.AttendAsync("verifying", repository, LockKind.Read,
+        var results = await session.AttendAsync("verifying", repository, LockKind.Read,
             async (attendance, _) =>
             {
                 IReadOnlyList<string> names = await ChooseAsync(session, repository);
                 if (isTrial)
                 {
-                    return await TryAsync(session, repository, attendance, check, names, refusals);
+                    return await TryAsync(session, repository, attendance, check, names);
                 }
 
                 var verification = new Verification(repository, attendance);
-                return isQuick
-                    ? await verification.ListAsync(names, session.Ended)
-                    : await verification.ReadAsync(names, session.Ended);
+                IReadOnlyList<BackupState> states = await (isQuick
+                    ? verification.ListAsync(names, session.Ended)
+                    : verification.ReadAsync(names, session.Ended));
+                return [.. states.Select(state => (state, (string?)null))];
             });
         await session.RecordDamageAsync(
-            repository.Address, [.. states.Where(one => !isTrial && !one.IsWhole).Select(one => one.Backup)]);
+            repository.Address,
+            [.. results.Where(one => !one.State.IsWhole).Select(one => one.State.Backup)]);
         string verified = isQuick ? Listed : Read;
-        _ = await AnswerAsync(session, repository, isTrial ? Restored : verified, states);
-        return states;
+        _ = await AnswerAsync(session, repository, isTrial ? Restored : verified, [.. results.Select(Shown)]);
+        return results;
     }
 
     private async Task<IReadOnlyList<string>> ChooseAsync(
@@ -299,25 +293,17 @@ internal sealed class BackupCheckCommands
             $"make one with: qublk backup run {repository.Word} VOLUME");
     }
 
-    private async Task<IReadOnlyList<BackupState>> TryAsync(
+    private async Task<List<(BackupState State, string? Refusal)>> TryAsync(
         RepositorySession session, BackupRepository repository, Attendance attendance, string? check,
-        IReadOnlyList<string> names, List<string> refusals)
+        IReadOnlyList<string> names)
     {
         var trial = new TrialRestore(repository, session.Value(_scratch) ?? UsualScratch, check, attendance);
-        List<BackupState> states = [];
-        foreach (string name in names.Where(name => !states.Exists(one => one.Backup == name)))
+        List<(BackupState State, string? Refusal)> results = [];
+        foreach (string name in names.Where(name => !results.Exists(one => one.State.Backup == name)))
         {
-            foreach ((BackupState state, string? refusal) in await trial.RunAsync(name, session.Ended))
-            {
-                states.Add(refusal is null ? state
-                    : state with { Problem = $"it was restored, but its check failed: {refusal}" });
-                if (refusal is not null)
-                {
-                    refusals.Add($"backup {state.Backup} was restored, but its check failed: {refusal}");
-                }
-            }
+            results.AddRange(await trial.RunAsync(name, session.Ended));
         }
 
-        return states;
+        return results;
     }
 }

@@ -55,10 +55,6 @@ internal sealed class BackupPruneCommand(CompletionNames names)
             "may lose data",
     };
 
-    // Only the daemon gives these, to describe the schedules for which the command runs.
-    private readonly Option<string[]> _schedule = new("--schedule") { Hidden = true };
-    private readonly Option<int?> _scheduleHours = new("--schedule-hours") { Hidden = true };
-
     public Command Build()
     {
         _volume.CompletionSources.Add(_ => names.Volumes);
@@ -70,7 +66,7 @@ internal sealed class BackupPruneCommand(CompletionNames names)
                 groups: s_pruneGroups)
             {
                 _volume, _counts[0], _counts[4], _counts[1], _counts[2], _counts[3], _counts[5], _delete,
-                _unfinished, _dryRun, _noLock, Wait, AdminVerb.Yes, _schedule, _scheduleHours,
+                _unfinished, _dryRun, _noLock, Wait, AdminVerb.Yes,
             },
             "the backups that are left have all their data. To finish, repeat the command. Objects that " +
             "belong to no backup then stay; if no manifest is missing, --unfinished deletes them", RunAsync);
@@ -113,18 +109,16 @@ internal sealed class BackupPruneCommand(CompletionNames names)
     private async Task<int> RunAsync(RepositorySession session)
     {
         int?[] counts = [.. _counts.Select(session.Value)];
-        TimeSpan? interval = session.Value(_scheduleHours) * TimeSpan.FromHours(1);
         Retention? keep = counts.All(count => count is null) ? null
             : new(counts[0] ?? 0, counts[1] ?? 0, counts[2] ?? 0, counts[3] ?? 0, counts[4] ?? 0,
-                counts[5] ?? 0) { Interval = interval };
-        RefuseIf(keep == new Retention { Interval = interval },
+                counts[5] ?? 0);
+        RefuseIf(keep == new Retention(),
             "that would keep no backup",
             "give a count above 0, or use --delete");
         var request = new PruneRequest(
             session.Parse.GetValue(_volume)?.TrimEnd('/'), keep, session.Value(_delete) ?? [],
             session.Value(_unfinished))
         {
-            Owners = [.. (session.Value(_schedule) ?? []).Select(BackupOwner.Parse).OfType<BackupOwner>()],
             SkipsLock = session.Value(_noLock),
         };
         bool isDryRun = session.Value(_dryRun);
@@ -147,11 +141,11 @@ internal sealed class BackupPruneCommand(CompletionNames names)
             }
 
             // Exactly what was shown, whatever has been backed up meanwhile.
-            request = request with { Volume = null, Keep = null, Owners = [], Delete = plan.Deleted };
+            request = request with { Volume = null, Keep = null, Delete = plan.Deleted };
         }
 
         PruneReport report = await PruneAsync(request, isDryRun);
-        if (!isDryRun && request.Owners is [])
+        if (!isDryRun)
         {
             await session.RecordLossesAsync(repository.Address, report.Deleted, "was deleted");
         }

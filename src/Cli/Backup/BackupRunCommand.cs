@@ -4,16 +4,13 @@ using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
-using Ublk.Node.Snapshots.Scheduling;
+using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Cli.Backup;
 
 /// <summary>Backs up volumes or their snapshots.</summary>
 internal sealed class BackupRunCommand(CompletionNames names)
 {
-    // A schedule stops a run after 20 hours.
-    private static readonly TimeSpan s_checkLimit = TimeSpan.FromHours(6);
-
     private readonly Argument<string?> _source = new("VOLUME")
     {
         Description =
@@ -57,10 +54,6 @@ internal sealed class BackupRunCommand(CompletionNames names)
     private readonly Option<string?> _node =
         names.NodeOption("Node whose replica is read (default: the cluster chooses)");
 
-    // Only the daemon gives these: each volume's schedule, and the groups if the volumes are not one.
-    private readonly Option<string[]> _schedule = new("--schedule") { Hidden = true };
-    private readonly Option<string[]> _groups = new("--group") { Hidden = true };
-
     public Command Build()
     {
         _source.CompletionSources.Add(_ => names.Volumes.Concat(names.Snapshots));
@@ -76,7 +69,7 @@ internal sealed class BackupRunCommand(CompletionNames names)
                 ])
             {
                 _source, _service, RepositoryOptions.NamingKeyFile, _freeze, _local, _node, _full, _rewrite,
-                _protect, RepositoryOptions.Wait, _schedule, _groups,
+                _protect, RepositoryOptions.Limit, RepositoryOptions.Wait,
             }.AsksDaemon(),
             "there is no new backup; the next run reuses what this one has stored",
             RunAsync);
@@ -93,8 +86,7 @@ internal sealed class BackupRunCommand(CompletionNames names)
         if (report.CheckedBytes > 0)
         {
             output.Row("checked", $"{Sizes.Format(report.CheckedBytes)} of older packs" +
-                (report.DamagedPacks == 0 ? "" : $"; {report.DamagedPacks} were damaged, so older " +
-                    "backups may be too. This one is whole"));
+                (report.DamagedPacks == 0 ? "" : $"; {report.DamagedPacks} were damaged"));
         }
 
         output.Row("holds", $"{Sizes.Format(report.DataBytes)} of data in {Sizes.Format(report.SizeBytes)}");
@@ -126,36 +118,17 @@ internal sealed class BackupRunCommand(CompletionNames names)
 
     private async Task<int> RunAsync(RepositorySession session)
     {
-        using AdminClient cluster = AdminVerb.ClientOf(session.Parse, session.Context.Time);
+        long limit = session.Value(RepositoryOptions.Limit) ?? 0;
+        RequestRules.Refuse("backup", StandbyRules.ProblemOfBandwidth(limit));
+        var choices = new RunChoices(session.Value(RepositoryOptions.NamingKeyFile), limit > 0 ? limit : null)
+        {
+            ReadsAll = session.Value(_full), Rewrites = session.Value(_rewrite),
+            Protects = session.Value(_protect),
+        };
+        using AdminClient cluster = session.Connect();
         ReadingRequest[] requests = await RequestsAsync(session, cluster);
-        string address = session.Parse.GetRequiredValue(RepositoryOptions.Repository);
-        var backups = new VolumeBackups(session, cluster, requests.Zip(session.Value(_schedule) ?? [])
-            .ToDictionary(
-                one => one.First.Volume, one => BackupOwner.Parse(one.Second), StringComparer.Ordinal));
-        IReadOnlyList<RunReport> reports;
-        try
-        {
-            IObjectStore store = session.OpenStore();
-            address = store.Address;
-            ObjectStores.RequireLasting(store);
-            using BackupRepository repository = await session.OpenAsync(store);
-            repository.UnlockWriting(session.Value(RepositoryOptions.NamingKeyFile));
-            reports = await BackUpAsync(session, repository, backups, requests);
-            await Pruning.TidyAsync(repository, isFull: false, session.Context.Time, session.Ended);
-        }
-        catch (Exception failure)
-            when (ExitCodes.Of(failure) is not null && !session.Ended.IsCancellationRequested)
-        {
-            await backups.RecordAsync(requests, address, failure);
-            if (failure is StoreFullException && session.Value(_schedule) is [_, ..])
-            {
-                _ = session.Output.Fail(ExitCode.Failure, failure.Message);
-                return ChildCommand.RepositoryFullCode;
-            }
-
-            throw;
-        }
-
+        IReadOnlyList<RunReport> reports =
+            await new VolumeBackups(session, cluster, choices).RunAsync([requests]);
         if (requests[0].Snapshot is not null && !reports[0].IsProtected)
         {
             session.Remark("This backup has the snapshot's date, so the next prune may delete it. To keep " +
@@ -165,31 +138,5 @@ internal sealed class BackupRunCommand(CompletionNames names)
         return session.Output.Answer(
             isChanged: true, reports[0] with { Others = reports.Count > 1 ? [.. reports.Skip(1)] : null },
             BackupJson.Default.RunReport, Show);
-    }
-
-    private async Task<IReadOnlyList<RunReport>> BackUpAsync(
-        RepositorySession session, BackupRepository repository, VolumeBackups backups,
-        ReadingRequest[] requests)
-    {
-        ReadingRequest[] Named(string list) =>
-            Array.FindAll(requests, one => list.Split(',').Contains(one.Volume, StringComparer.Ordinal));
-        ReadingRequest[][] groups =
-            session.Value(_groups) is [_, ..] lists ? [.. lists.Select(Named)] : [requests];
-        using var checkLimit = new CancellationTokenSource(s_checkLimit, session.Context.Time);
-        try
-        {
-            return await session.AttendAsync("backing up", repository, LockKind.Run, (attendance, held) =>
-                backups.RunAsync(groups, repository, () => new(repository, held, attendance)
-                {
-                    ReadsAll = session.Value(_full), Rewrites = session.Value(_rewrite),
-                    Protects = session.Value(_protect), CheckLimit = checkLimit.Token,
-                    OnDamaged = backup => session.RecordDamageAsync(repository.Address, [backup]),
-                }));
-        }
-        catch (StoreFullException)
-        {
-            await Pruning.TidyAsync(repository, isFull: true, session.Context.Time, session.Ended);
-            throw;
-        }
     }
 }

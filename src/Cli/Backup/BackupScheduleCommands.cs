@@ -18,7 +18,7 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
             "--keep-yearly",
         ]),
         new("Trial restore", ["--trial-restore", "--check", "--scratch"]),
-        new("Repository", ["--key-file", "--naming-key-file", "--credentials-file"]),
+        new("Repository", ["--key-file", "--naming-key-file", "--credentials-file", "--limit-bandwidth"]),
     ];
 
     private readonly NamedScheduleOptions _named = new(names, isOfBackups: true);
@@ -28,7 +28,7 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
         new Verb("schedule", "Back up volumes regularly",
             "A schedule can also test a restore every month.")
         {
-            Set(), Show(), _named.List(),
+            Set(), Run(), Show(), _named.List(),
             _named.Clear(
                 "End a schedule and its running work, but keep its backups",
                 (session, volume) => ChangeAsync(session, volume, schedule: null)),
@@ -47,7 +47,8 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
             (view, output) => output.Say(view.BackupSchedule is not { } set
                 ? $"volume {volume} has no backup schedule; its backups stay"
                 : $"volume {volume} is backed up {SnapshotTables.Describe(set)}" +
-                    (BackupScheduleOptions.EndOf(before?.BackupSchedule, set, volume) is { } end
+                    (BackupScheduleOptions.EndOf(
+                        new() { Volumes = [volume], Backups = before?.BackupSchedule }, set) is { } end
                         ? $"\n{end}" : "") +
                     "\na new schedule makes its first backup at once; see 'qublk status'"));
     }
@@ -67,12 +68,11 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
                 SnapshotSchedule = null, ScheduledSnapshots = null, Snapshots = null, Schedules = named,
             },
             output);
-        foreach (NamedSchedule one in ScheduleNotice.SchedulesOf(volume))
+        foreach (NamedSchedule one in volume.BackupSchedules())
         {
             string what = one.Name is null ? "it" : $"schedule {one.Name}";
             output.Say(ScheduleNotice.Of(volume, one, nodes) ??
-                $"to set {what} again, on node {one.Backups!.Node}:\n  " +
-                $"{BackedUpPolicies.LineOf(one, volume.Name)}");
+                $"to set {what} again, on node {one.Backups!.Node}:\n  {ScheduleWords.LineOf(one)}");
         }
     }
 
@@ -104,6 +104,27 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
         return new NamedSchedule { Backups = schedule };
     }
 
+    private Command Run()
+    {
+        var volume = new Argument<string?>("VOLUME")
+        {
+            Description = "The volume whose own schedule runs", Arity = ArgumentArity.ZeroOrOne,
+        };
+        volume.CompletionSources.Add(_ => names.Volumes);
+        var name = new Option<string?>("--name")
+        {
+            Description = "The named schedule that runs", HelpName = "NAME",
+        };
+        return new Verb("run", "Run a backup schedule now",
+            "Its node makes the backups as a job, also if this command ends. They count for its retention.",
+            examples: ["backup schedule run db", "backup schedule run --name shop --no-wait"])
+        {
+            volume, name,
+        }.BeginsWork().Runs(async session => await session.FollowAsync(await session.Cluster.CallAsync(
+            SnapshotApi.RunBackupSchedule, new(session.Value(name), session.Parse.GetValue(volume)),
+            session.Ended)));
+    }
+
     private Command Show()
     {
         Argument<string> volume = names.Volume();
@@ -115,7 +136,7 @@ internal sealed class BackupScheduleCommands(CompletionNames names)
             {
                 VolumeView found = await session.Cluster.CallAsync(
                     VolumeApi.Volume.For(session.Value(volume)), session.Ended);
-                bool needsNodes = ScheduleNotice.SchedulesOf(found).Any() && !session.Output.IsJson;
+                bool needsNodes = found.BackupSchedules() is [_, ..] && !session.Output.IsJson;
                 IReadOnlyList<NodeView> nodes =
                     !needsNodes ? [] : await session.Cluster.CallAsync(NodeApi.Nodes, session.Ended);
                 return session.Answer(

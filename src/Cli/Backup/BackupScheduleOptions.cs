@@ -1,8 +1,8 @@
 using System.CommandLine;
 using Ublk.Backups;
+using Ublk.Cli.Snapshot;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Uring;
 
 namespace Ublk.Cli.Backup;
 
@@ -17,8 +17,13 @@ internal sealed class BackupScheduleOptions
 
     private readonly Option<string> _at = new("--at")
     {
-        Description = "Time of day in UTC; an hourly schedule uses only the minutes",
-        HelpName = "HH:MM", DefaultValueFactory = _ => "02:00",
+        Description = "Time of day; an hourly schedule uses only the minutes",
+        HelpName = "HH:MM", DefaultValueFactory = _ => ScheduleWords.UsualTime,
+    };
+
+    private readonly Option<string?> _zone = new("--time-zone")
+    {
+        Description = "The zone of that time, such as Europe/Berlin (default: UTC)", HelpName = "ZONE",
     };
 
     private readonly Option<int> _last =
@@ -50,31 +55,11 @@ internal sealed class BackupScheduleOptions
         HelpName = "DIR",
     };
 
-    /// <summary>The command line that sets a schedule.</summary>
-    /// <param name="volume">The words that say what it is for.</param>
-    public static string LineOf(string volume, BackupScheduleSettings schedule)
-    {
-        static string Count(string name, int? count) => count > 0 ? $" {name} {count}" : "";
-        static string File(string name, string? path) =>
-            path is null ? "" : $" {name} {ShellWord.Quote(path)}";
-        return $"qublk backup schedule set {ShellWord.Quote(schedule.Repository)} {volume}" +
-            $" --at {schedule.At}" + (schedule.Every is { } every ? $" --every {ValueWords.Of(every)}" : "") +
-            Count("--keep-hourly", schedule.KeepHourly) + Count("--keep-yearly", schedule.KeepYearly) +
-            Count("--keep-last", schedule.KeepLast) + Count("--keep-daily", schedule.KeepDaily) +
-            Count("--keep-weekly", schedule.KeepWeekly) + Count("--keep-monthly", schedule.KeepMonthly) +
-            (schedule.Freeze ? " --freeze" : "") + (schedule.TrialRestore ? " --trial-restore" : "") +
-            File("--check", schedule.CheckProgram) + File("--scratch", schedule.Scratch) +
-            File("--key-file", schedule.KeyFile) + File("--naming-key-file", schedule.NamingKeyFile) +
-            File("--credentials-file", schedule.CredentialsFile);
-    }
-
     /// <summary>Says that a schedule has replaced one with another repository; null if it has not.</summary>
-    /// <param name="volumes">The words that say what the former one was for, without a name.</param>
-    public static string? EndOf(
-        BackupScheduleSettings? former, BackupScheduleSettings? next, string volumes) =>
-        former is null || former.Repository == next?.Repository ? null
-            : $"warning: this ends the backups to {former.Repository}; those that exist stay. To go on " +
-                $"with them as well:\n  {LineOf($"{volumes} --name NAME", former)}";
+    public static string? EndOf(NamedSchedule? former, BackupScheduleSettings? next) =>
+        former?.Backups is not { Repository: var repository } || repository == next?.Repository ? null
+            : $"warning: this ends the backups to {repository}; those that exist stay. To go on " +
+                $"with them as well:\n  {ScheduleWords.LineOf(former with { Name = "NAME" })}";
 
     /// <summary>Refuses a schedule that would fail every night on this host.</summary>
     public static async Task RequireUsableAsync(
@@ -93,8 +78,8 @@ internal sealed class BackupScheduleOptions
     public void AddTo(Command command) => Array.ForEach(
         (Option[])
         [
-            _every, _at, _last, _hourly, _daily, _weekly, _monthly, _yearly, _freeze, _trial, _check,
-            _scratch,
+            _every, _at, _zone, _last, _hourly, _daily, _weekly, _monthly, _yearly, _freeze, _trial, _check,
+            _scratch, RepositoryOptions.Limit,
             RepositoryOptions.KeyFile, RepositoryOptions.NamingKeyFile, RepositoryOptions.CredentialsFile,
         ],
         command.Options.Add);
@@ -114,7 +99,8 @@ internal sealed class BackupScheduleOptions
             KeepWeekly = session.Value(_weekly), KeepMonthly = session.Value(_monthly),
             KeepHourly = session.Value(_hourly) is not 0 and int hours ? hours : null,
             KeepYearly = session.Value(_yearly) is not 0 and int years ? years : null,
-            Every = session.Value(_every),
+            Every = session.Value(_every), TimeZone = session.Value(_zone),
+            LimitBytesPerSecond = session.Value(RepositoryOptions.Limit) is > 0 and long limit ? limit : null,
             TrialRestore = session.Value(_trial), Scratch = PathOf(_scratch),
             CheckProgram = session.Value(_check) is { } check ? TrialRestore.FindProgram(check) : null,
             KeyFile = PathOf(RepositoryOptions.KeyFile),

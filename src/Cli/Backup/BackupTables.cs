@@ -96,7 +96,7 @@ internal static class BackupTables
         {
             null => "-",
             { IsStranded: true } => "STOPPED",
-            { Every: null } => $"{schedule.At} UTC on {schedule.Node}",
+            { Every: null } => $"{schedule.At} {schedule.TimeZone ?? "UTC"} on {schedule.Node}",
             _ => $"{SnapshotTables.When(schedule)} on {schedule.Node}",
         },
         one.Repository,
@@ -106,7 +106,7 @@ internal static class BackupTables
     private static IEnumerable<(ScheduledBackupsView Results, BackupScheduleSettings? Schedule)> ResultsOf(
         VolumeView volume)
     {
-        NamedSchedule[] schedules = [.. ScheduleNotice.SchedulesOf(volume)];
+        NamedSchedule[] schedules = volume.BackupSchedules();
         foreach (ScheduledBackupsView own in volume.ScheduledBackups ?? [])
         {
             yield return (own, Array.Find(schedules, one => one.Name == own.Schedule)?.Backups);

@@ -17,7 +17,7 @@ internal static class PlainBackups
     /// <summary>Refuses an encrypted volume's first backup there; later ones go on.</summary>
     /// <exception cref="CommandException">Nobody has chosen that the repository is plain.</exception>
     public static async Task RequireChoiceAsync(
-        RepositorySession session, BackupRepository repository, AdminClient cluster,
+        RepositoryAccess session, BackupRepository repository, AdminClient cluster,
         Func<VolumeView, bool> isChosen)
     {
         if (IsEncrypted(repository) || repository.Config.IsPlainByChoice)

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Ublk.Backups;
+using Ublk.Cli.Standby;
 using Ublk.Common;
 
 namespace Ublk.Cli.Backup;
@@ -30,6 +31,9 @@ internal static class RepositoryOptions
     {
         Description = "File with the naming key of an encrypted repository", HelpName = "FILE",
     };
+
+    /// <summary>The limit on a run's traffic.</summary>
+    public static Option<long?> Limit { get; } = StandbyOptions.LimitOption("to and from the repository");
 
     /// <summary>How many seconds a command waits for a lock.</summary>
     public static Option<long?> Wait { get; } = new("--wait")

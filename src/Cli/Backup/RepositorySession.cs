@@ -3,25 +3,22 @@ using Spectre.Console;
 using Ublk.Backups;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
-using Ublk.ControlPlane.Contracts;
-using Ublk.ControlPlane.Metadata;
-using Ublk.Uring;
 
 namespace Ublk.Cli.Backup;
 
 /// <summary>One run of a command that uses a repository. It needs no daemon.</summary>
-/// <param name="Ended">Cancelled by a signal.</param>
-internal sealed record RepositorySession(ParseResult Parse, Output Output, CancellationToken Ended)
+internal sealed class RepositorySession(ParseResult parse, Output output, CancellationToken ended)
+    : RepositoryAccess(((CommandContext)parse.InvocationConfiguration).Time, ended)
 {
-    private static readonly TimeSpan s_recordLimit = TimeSpan.FromSeconds(20);
+    public ParseResult Parse => parse;
+
+    public Output Output => output;
 
     public CommandContext Context => (CommandContext)Parse.InvocationConfiguration;
 
-    /// <summary>The repository as its operator has named it, as words of a command.</summary>
-    public string Word => ShellWord.Quote(Address) + (Value(RepositoryOptions.CredentialsFile) is { } file
-        ? $" --credentials-file {ShellWord.Quote(file)}" : "");
+    public override string Address => Parse.GetRequiredValue(RepositoryOptions.Repository);
 
-    private string Address => Parse.GetRequiredValue(RepositoryOptions.Repository);
+    protected override string? CredentialsFile => Value(RepositoryOptions.CredentialsFile);
 
     /// <summary>Sets what a verb does.</summary>
     /// <param name="whenStopped">What a signal leaves behind.</param>
@@ -52,28 +49,10 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
 
     public T? Value<T>(Option<T> option) => Parse.GetValue(option);
 
-    public IObjectStore OpenStore() =>
-        ObjectStores.Open(Address, Value(RepositoryOptions.CredentialsFile), Context.Time);
+    public override AdminClient Connect() => AdminVerb.ClientOf(Parse, Time);
 
-    public Task<BackupRepository> OpenAsync() => OpenAsync(OpenStore());
-
-    public async Task<BackupRepository> OpenAsync(IObjectStore store)
-    {
-        try
-        {
-            return await BackupRepository.OpenAsync(store, Ended);
-        }
-        catch (CommandException missing) when (missing.Code == ExitCode.NotFound && !Path.Exists(Address) &&
-            !Address.Contains('/', StringComparison.Ordinal))
-        {
-            throw new CommandException(missing.Code,
-                $"there is no repository '{Address}' here",
-                "the repository comes first, then the volume, and 'qublk backup init REPO' makes one");
-        }
-    }
-
-    /// <summary>A remark for people. With --json, standard error has nothing but an error.</summary>
-    public void Remark(string text)
+    /// <summary>With --json, standard error has nothing but an error.</summary>
+    public override void Remark(string text)
     {
         if (!Output.IsJson)
         {
@@ -99,21 +78,15 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
         }
     }
 
-    /// <summary>Does work, with a progress bar on a terminal.</summary>
-    public async Task<T> AttendAsync<T>(
-        string title, BackupRepository repository, Func<Attendance, Task<T>> work)
+    /// <summary>Shows a progress bar on a terminal.</summary>
+    protected override async Task<T> WatchAsync<T>(string title, Func<Attendance, Task<T>> work)
     {
-        foreach (string flaw in repository.Flaws)
-        {
-            Remark(flaw);
-        }
-
         var attendance = new Attendance(Context.Time,
             Value(RepositoryOptions.Wait) is { } seconds
                 ? TimeSpan.FromSeconds(seconds) : Attendance.UsualWait);
         if (Output.Progress(Context.Time) is not { } progress)
         {
-            return await work(attendance with { Remark = Remark });
+            return await work(attendance with { Remark = Remark, Warn = Remark });
         }
 
         // A line that is written beside the bar would be wiped out with it.
@@ -128,6 +101,7 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
                     return work(attendance with
                     {
                         Progress = part => (bar.Description, bar.Value) = (title, part),
+                        Warn = remarks.Add,
                         Remark = text =>
                         {
                             remarks.Add(text);
@@ -139,89 +113,6 @@ internal sealed record RepositorySession(ParseResult Parse, Output Output, Cance
         finally
         {
             remarks.ForEach(Remark);
-        }
-    }
-
-    /// <summary>Does work under a lock, with a progress bar on a terminal.</summary>
-    public Task<T> AttendAsync<T>(
-        string title, BackupRepository repository, LockKind kind,
-        Func<Attendance, RepositoryLock, Task<T>> work) =>
-        AttendAsync(title, repository, async attendance =>
-        {
-            RepositoryLock held = await RepositoryLock.TakeAsync(repository.Store, kind, attendance, Ended);
-            await using (held)
-            {
-                return await work(attendance, held);
-            }
-        });
-
-    /// <inheritdoc cref="RecordLossesAsync"/>
-    public Task RecordDamageAsync(string repository, IReadOnlyList<string> backups) =>
-        RecordLossesAsync(repository, backups, "is damaged");
-
-    /// <summary>The same if a failure is that of a damaged backup.</summary>
-    public async Task RecordDamageAsync(Exception failure)
-    {
-        if (failure is DamageException { Loss: var (repository, backup) })
-        {
-            await RecordDamageAsync(repository, [backup]);
-        }
-    }
-
-    /// <summary>
-    /// Tells the cluster, if one answers, which of the backups that it shows as the last good ones are lost.
-    /// </summary>
-    /// <param name="how">Follows a backup's name.</param>
-    public async Task RecordLossesAsync(string repository, IReadOnlyList<string> backups, string how)
-    {
-        if (backups is [])
-        {
-            return;
-        }
-
-        using var limit = new CancellationTokenSource(s_recordLimit, Context.Time);
-        try
-        {
-            using AdminClient cluster = AdminVerb.ClientOf(Parse, Context.Time);
-            foreach (VolumeView volume in await cluster.CallAsync(VolumeApi.Volumes, limit.Token))
-            {
-                if (BackupTables.GoodOnesOf(volume).FirstOrDefault(
-                    good => good.Repository == repository &&
-                    backups.Contains(good.Backup, StringComparer.Ordinal)) is { Backup: var lost })
-                {
-                    _ = await RecordAsync(cluster, volume.Name, new BackupOutcome
-                    {
-                        Repository = repository, Backup = lost, Problem = $"backup {lost} {how}",
-                    });
-                }
-            }
-        }
-        catch (Exception failure)
-            when (failure is CommandException or IOException or OperationCanceledException)
-        {
-            // These commands need no cluster.
-        }
-    }
-
-    /// <summary>
-    /// Tells the cluster how it went, for 'qublk status'; returns why that has failed, or null.
-    /// </summary>
-    public async Task<string?> RecordAsync(AdminClient cluster, string volume, BackupOutcome outcome)
-    {
-        using var limit = new CancellationTokenSource(s_recordLimit, Context.Time);
-        try
-        {
-            _ = await cluster.CallAsync(SnapshotApi.RecordBackup.For(volume), outcome with
-            {
-                Repository = ScheduleRules.Fitted(outcome.Repository),
-                Problem = outcome.Problem is { } problem ? ScheduleRules.Fitted(problem) : null,
-            }, limit.Token);
-            return null;
-        }
-        catch (Exception failure)
-            when (failure is CommandException or IOException or OperationCanceledException)
-        {
-            return failure is OperationCanceledException ? "the daemon did not answer" : failure.Message;
         }
     }
 }

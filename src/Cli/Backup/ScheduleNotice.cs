@@ -1,3 +1,4 @@
+using Ublk.Cli.Snapshot;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 
@@ -9,10 +10,6 @@ namespace Ublk.Cli.Backup;
 /// </summary>
 internal static class ScheduleNotice
 {
-    /// <summary>A volume's backup schedules; its own has no name.</summary>
-    public static IEnumerable<NamedSchedule> SchedulesOf(VolumeView volume) => (volume.Schedules ?? [])
-        .Prepend(new NamedSchedule { Backups = volume.BackupSchedule }).Where(one => one.Backups is not null);
-
     /// <summary>The notice about a schedule; null if its node is there, and stays.</summary>
     public static string? Of(VolumeView volume, NamedSchedule named, IReadOnlyList<NodeView> nodes) =>
         Of([(volume.Name, named)], nodes).SingleOrDefault();
@@ -40,7 +37,7 @@ internal static class ScheduleNotice
     }
 
     private static IEnumerable<(string Volume, NamedSchedule Named)> Each(IEnumerable<VolumeView> volumes) =>
-        volumes.SelectMany(SchedulesOf, (volume, named) => (volume.Name, named));
+        volumes.SelectMany(Schedules.BackupSchedules, (volume, named) => (volume.Name, named));
 
     private static IEnumerable<string> Of(
         IEnumerable<(string Volume, NamedSchedule Named)> schedules, IReadOnlyList<NodeView> nodes)
@@ -51,7 +48,7 @@ internal static class ScheduleNotice
             (string name, bool isStranded) = same.Key;
             NodeView? node = nodes.FirstOrDefault(one => one.Name == name);
             string[] volumes = [.. same.Select(one => one.Volume).Distinct(StringComparer.Ordinal)];
-            string[] lines = [.. same.Select(one => BackedUpPolicies.LineOf(one.Named, one.Volume))
+            string[] lines = [.. same.Select(one => ScheduleWords.LineOf(one.Named))
                 .Distinct(StringComparer.Ordinal)];
             if (ProblemOf(volumes, name, isStranded, node) is not { } problem)
             {

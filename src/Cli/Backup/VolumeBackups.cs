@@ -6,17 +6,107 @@ using Ublk.Replication.Snapshots;
 
 namespace Ublk.Cli.Backup;
 
-/// <summary>Cuts volumes of a cluster, stores their backups, and tells the cluster of each.</summary>
-/// <param name="owners">The schedule of each volume that has one.</param>
-internal sealed class VolumeBackups(
-    RepositorySession session, AdminClient cluster, IReadOnlyDictionary<string, BackupOwner?> owners)
+/// <summary>How backups are made; see <see cref="BackupRun"/>.</summary>
+/// <param name="BytesPerSecond">Null for no limit.</param>
+internal sealed record RunChoices(string? NamingKeyFile, long? BytesPerSecond)
 {
+    public bool ReadsAll { get; init; }
+
+    public bool Rewrites { get; init; }
+
+    public bool Protects { get; init; }
+
+    /// <summary>The schedule of each volume; null if an operator asks.</summary>
+    public IReadOnlyDictionary<string, BackupOwner>? Owners { get; init; }
+}
+
+/// <summary>Cuts volumes of a cluster, stores their backups, and tells the cluster of each.</summary>
+internal sealed class VolumeBackups(RepositoryAccess session, AdminClient cluster, RunChoices choices)
+{
+    // A schedule stops a run after 20 hours.
+    private static readonly TimeSpan s_checkLimit = TimeSpan.FromHours(6);
+
     private readonly HashSet<string> _recorded = new(StringComparer.Ordinal);
 
     /// <summary>Backs up groups at one moment. One that fails does not stop the others.</summary>
-    /// <param name="newRun">Makes the run of one group.</param>
-    public async Task<IReadOnlyList<RunReport>> RunAsync(
-        ReadingRequest[][] groups, BackupRepository repository, Func<BackupRun> newRun)
+    public async Task<IReadOnlyList<RunReport>> RunAsync(ReadingRequest[][] groups)
+    {
+        string address = session.Address;
+        try
+        {
+            IObjectStore store = session.OpenStore();
+            address = store.Address;
+            ObjectStores.RequireLasting(store);
+            using BackupRepository repository = await session.OpenAsync(store);
+            repository.UnlockWriting(choices.NamingKeyFile);
+            repository.Bandwidth = choices.BytesPerSecond is { } rate ? new(rate, session.Time) : null;
+            IReadOnlyList<RunReport> reports = await LockedAsync(groups, repository);
+            await Pruning.TidyAsync(repository, isFull: false, session.Time, session.Ended);
+            return reports;
+        }
+        catch (Exception failure)
+            when (ExitCodes.Of(failure) is not null && !session.Ended.IsCancellationRequested)
+        {
+            await RecordAsync(groups.SelectMany(group => group), address, failure);
+            throw;
+        }
+    }
+
+    private async Task<IReadOnlyList<RunReport>> LockedAsync(
+        ReadingRequest[][] groups, BackupRepository repository)
+    {
+        using var checkLimit = new CancellationTokenSource(s_checkLimit, session.Time);
+        BackupRun RunOf(ReadingRequest[] group, Attendance attendance, RepositoryLock held)
+        {
+            int before = Array.IndexOf(groups, group);
+            void Show(double part) => attendance.Progress((before + part) / groups.Length);
+            return new(repository, held, attendance with { Progress = Show })
+            {
+                ReadsAll = choices.ReadsAll, Rewrites = choices.Rewrites, Protects = choices.Protects,
+                CheckLimit = checkLimit.Token,
+                OnDamaged = backup => session.RecordDamageAsync(repository.Address, [backup]),
+            };
+        }
+
+        try
+        {
+            return await session.AttendAsync(
+                "backing up", repository, LockKind.Run, async (attendance, held) =>
+            {
+                await NoticeSwapAsync(repository, [.. groups.SelectMany(group => group)], attendance);
+                return await StoreAllAsync(groups, repository, group => RunOf(group, attendance, held));
+            });
+        }
+        catch (StoreFullException)
+        {
+            await Pruning.TidyAsync(repository, isFull: true, session.Time, session.Ended);
+            throw;
+        }
+    }
+
+    // Disks may be rotated on purpose, so the backup goes on.
+    private async Task NoticeSwapAsync(
+        BackupRepository repository, ReadingRequest[] requests, Attendance attendance)
+    {
+        VolumeView[] volumes = await Task.WhenAll(
+            requests.Select(one => cluster.CallAsync(VolumeApi.Volume.For(one.Volume), session.Ended)));
+        string[] missing =
+        [
+            .. volumes.SelectMany(BackupTables.GoodOnesOf)
+                .Where(good => good.Repository == repository.Address)
+                .Select(good => good.Backup).OfType<string>()
+                .Except(await repository.BackupsAsync(session.Ended), StringComparer.Ordinal),
+        ];
+        if (missing is not [])
+        {
+            attendance.Warn($"{repository.Address} no longer has {Phrase.Some(missing)}. It may be another " +
+                $"disk, or an older copy; see: qublk backup list {session.Word}");
+            await session.RecordLossesAsync(repository.Address, missing, "is missing");
+        }
+    }
+
+    private async Task<IReadOnlyList<RunReport>> StoreAllAsync(
+        ReadingRequest[][] groups, BackupRepository repository, Func<ReadingRequest[], BackupRun> newRun)
     {
         Task AdmitAsync(ReadingRequest[] group) => PlainBackups.RequireChoiceAsync(
             session, repository, cluster, volume => group.Any(one => one.Volume == volume.Name));
@@ -65,7 +155,7 @@ internal sealed class VolumeBackups(
                 await TryAsync(group, async () =>
                 {
                     await AdmitAsync(group);
-                    reports.AddRange(await StoreAsync(group, cut, newRun()));
+                    reports.AddRange(await StoreAsync(group, cut, newRun(group)));
                 });
             }
         }
@@ -73,14 +163,14 @@ internal sealed class VolumeBackups(
         return failures is [var first, ..] ? throw first : reports;
     }
 
-    /// <summary>Tells the cluster of a failure, for the volumes that have no result yet.</summary>
-    public Task RecordAsync(IEnumerable<ReadingRequest> requests, string address, Exception failure) =>
+    // Tells the cluster of a failure, for the volumes that have no result yet.
+    private Task RecordAsync(IEnumerable<ReadingRequest> requests, string address, Exception failure) =>
         Task.WhenAll(requests.Where(one => _recorded.Add(one.Volume)).Select(one => session.RecordAsync(
             cluster, one.Volume, new BackupOutcome { Repository = address, Problem = failure.Message })));
 
     // A cut is of one replica, and ends at a corrupt block. The next one is of a repaired or another replica.
     private async Task<IReadOnlyList<RunReport>> RunAroundDamageAsync(
-        ReadingRequest[] group, Func<BackupRun> newRun)
+        ReadingRequest[] group, Func<ReadingRequest[], BackupRun> newRun)
     {
         const int Attempts = 4;
         for (int attempt = 1; ; attempt++)
@@ -88,18 +178,18 @@ internal sealed class VolumeBackups(
             try
             {
                 await using GroupReading cut = await CutAsync(group);
-                return await StoreAsync(group, cut, newRun());
+                return await StoreAsync(group, cut, newRun(group));
             }
             catch (IOException lost) when (attempt < Attempts &&
                 lost.Message.Contains(SnapshotException.CorruptBlock, StringComparison.Ordinal))
             {
-                await Task.Delay(TimeSpan.FromSeconds(3), session.Context.Time, session.Ended);
+                await Task.Delay(TimeSpan.FromSeconds(3), session.Time, session.Ended);
             }
         }
     }
 
     private Task<GroupReading> CutAsync(ReadingRequest[] requests) =>
-        GroupReading.OpenAsync(cluster, requests, session.Context.Time, session.Ended);
+        GroupReading.OpenAsync(cluster, requests, session.Time, session.Ended);
 
     private async Task<IReadOnlyList<RunReport>> StoreAsync(
         ReadingRequest[] group, GroupReading cut, BackupRun run)
@@ -136,7 +226,7 @@ internal sealed class VolumeBackups(
         bool isFrozen = view.Consistency == SnapshotConsistency.Frozen;
         return new(reading, new BackupSource(view.Volume, takenAt, isFrozen, view.Snapshot)
         {
-            Cluster = view.Cluster, Owner = owners.GetValueOrDefault(view.Volume),
+            Cluster = view.Cluster, Owner = choices.Owners?[view.Volume],
             Settings = BackedUpSettings.Of(volume),
             Policies = (await BackedUpPolicies.OfAsync(volume, cluster, session.Ended)).ToText(),
         });

@@ -227,7 +227,8 @@ internal sealed class FillRun(AdminSession session, CommandWait wait, VolumeSpec
 
         // An empty volume of that name, as 'apply' makes in a new cluster, must not pass for a restored one.
         string replace = $"choose another name, or detach it, move it aside with {AsideOf(Name)}, and " +
-            "repeat this command";
+            "repeat this command" + (source.Name.StartsWith("backup ", StringComparison.Ordinal)
+                ? "; to put it back in place, see 'qublk backup recover --help'" : "");
         if (found.Origin != source.Name)
         {
             throw new CommandException(ExitCode.Busy,

@@ -4,7 +4,6 @@ using Ublk.Cli.Help;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Uring;
 
 namespace Ublk.Cli.Snapshot;
 
@@ -42,14 +41,6 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
     };
 
     private string Kind => isOfBackups ? "backup" : "snapshot";
-
-    /// <summary>The words of a command line that say what a schedule is for.</summary>
-    public static string WordsOf(NamedSchedule schedule) => string.Join(' ', (string[])
-    [
-        .. schedule.Volumes ?? [], .. schedule.Name is { } name ? ["--name", name] : Array.Empty<string>(),
-        .. schedule.Selector is { } selector
-            ? ["--selector", ShellWord.Quote(selector)] : Array.Empty<string>(),
-    ]);
 
     /// <summary>Makes a command the verb that sets a schedule.</summary>
     /// <param name="read">Reads what the schedule does.</param>
@@ -130,14 +121,15 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
         });
     });
 
-    // What a backup schedule does with several volumes, and which backups its change ends.
-    private static IEnumerable<string> NotesOnBackups(NamedSchedule? before, NamedSchedule after)
+    // What a schedule does with several volumes, and which backups its change ends.
+    private static IEnumerable<string> NotesOn(NamedSchedule? before, NamedSchedule after)
     {
-        if (after is { Backups: not null, Matches: [_, _, ..] named })
+        if (after.Matches is [_, _, ..] named)
         {
+            string how = after.Backups is null ? "get their snapshots" : "are backed up";
             yield return named.Count <= SnapshotRequest.MaxVolumes
-                ? $"{Phrase.And(named)} are backed up at one moment"
-                : $"at most {SnapshotRequest.MaxVolumes} volumes of one host are backed up at one moment";
+                ? $"{Phrase.And(named)} {how} at one moment"
+                : $"at most {SnapshotRequest.MaxVolumes} volumes of one host {how} at one moment";
         }
 
         if (before?.Backups is null)
@@ -145,8 +137,7 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
             yield break;
         }
 
-        string volumes = WordsOf(before with { Name = null });
-        if (BackupScheduleOptions.EndOf(before.Backups, after.Backups, volumes) is { } end)
+        if (BackupScheduleOptions.EndOf(before, after.Backups) is { } end)
         {
             yield return end;
         }
@@ -198,22 +189,22 @@ internal sealed class NamedScheduleOptions(CompletionNames names, bool isOfBacku
 
         return session.Answer(
             before is null ||
-                (WordsOf(before), before.Snapshots, before.Backups) !=
-                (WordsOf(after), after.Snapshots, after.Backups),
+                (ScheduleWords.ScopeOf(before), before.Snapshots, before.Backups) !=
+                (ScheduleWords.ScopeOf(after), after.Snapshots, after.Backups),
             after, AdminJson.Default.NamedSchedule, (view, output) => output.Say(
                 $"{Kind} schedule {name}: {SnapshotTables.Describe(view)}; " +
                 (view.Matches is [_, ..] matches
                     ? $"it is for {Phrase.And(matches)}" : "no volume has its labels yet") +
-                string.Concat(NotesOnBackups(before, view).Select(note => $"\n{note}"))));
+                string.Concat(NotesOn(before, view).Select(note => $"\n{note}"))));
     }
 
     private async Task<int> ClearAsync(AdminSession session, string name)
     {
-        bool isThere = (await AllAsync(session)).Any(one => one.Name == name);
-        if (isThere)
+        NamedSchedule? found = (await AllAsync(session)).FirstOrDefault(one => one.Name == name);
+        bool isThere = found is not null;
+        if (found is not null)
         {
-            var delete = isOfBackups ? SnapshotApi.DeleteBackupSchedule : SnapshotApi.DeleteSnapshotSchedule;
-            await session.Cluster.CallAsync(delete.For(name), session.Ended);
+            await session.ClearAsync(found);
         }
 
         return session.Answer(

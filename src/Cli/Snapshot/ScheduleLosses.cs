@@ -1,9 +1,9 @@
 using Ublk.Backups;
+using Ublk.Cli.Backup;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Node.Snapshots.Scheduling;
 
 namespace Ublk.Cli.Snapshot;
 
@@ -18,20 +18,21 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
     /// <exception cref="CommandException">Something would go, and the operator has not agreed.</exception>
     public async Task ConfirmAsync()
     {
-        if (session.Value(AdminVerb.Yes))
-        {
-            return;
-        }
-
-        IReadOnlyList<VolumeView> all = await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended);
-        VolumeView[] volumes = [.. all.Where(wanted.Covers)];
-        string?[] losses = [await DescribeAsync(volumes), EndOfBackups(wanted.Name is null ? volumes : all)];
-        if (string.Join(", and ", losses.OfType<string>()) is [_, ..] loss)
+        if (!session.Value(AdminVerb.Yes) && await FindAsync() is { } loss)
         {
             session.Confirm(
                 $"this schedule {loss}", wanted.Name is null ? "volume" : "schedule",
-                wanted.Name ?? volumes[0].Name);
+                wanted.Name ?? wanted.Volumes![0]);
         }
+    }
+
+    /// <summary>What the schedule would delete or end, as a predicate; null for nothing.</summary>
+    public async Task<string?> FindAsync()
+    {
+        IReadOnlyList<VolumeView> all = await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended);
+        VolumeView[] volumes = [.. all.Where(wanted.Covers)];
+        string?[] losses = [await DescribeAsync(volumes), EndOfBackups(wanted.Name is null ? volumes : all)];
+        return string.Join(", and ", losses.OfType<string>()) is [_, ..] loss ? loss : null;
     }
 
     /// <summary>What schedules would delete or end because of new labels; null for nothing.</summary>
@@ -49,7 +50,7 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
         List<string> lost = [];
         foreach (NamedSchedule one in await session.Cluster.CallAsync(SnapshotApi.Schedules, session.Ended))
         {
-            bool isCovered = SchedulesOf(volume).Any(now => now.Name == one.Name && IsSameKind(now, one));
+            bool isCovered = volume.AllSchedules().Any(one.IsSameAs);
             bool staysCovered = one.Covers(volume with { Labels = labels });
             if (isCovered && !staysCovered && one.Backups is { } backups)
             {
@@ -66,21 +67,8 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
         return lost is [] ? null : $"with these labels, {string.Join("; ", lost)}";
     }
 
-    private static bool IsSameKind(NamedSchedule one, NamedSchedule other) =>
-        one.Backups is null == other.Backups is null;
-
     private static IEnumerable<RetentionRule> RulesOf(NamedSchedule schedule) =>
-        schedule.Snapshots is not { } counts ? [] :
-        new SnapshotScheduleRecord(counts.Hourly, counts.Daily, counts.Weekly)
-        {
-            Monthly = counts.Monthly ?? 0, Yearly = counts.Yearly ?? 0,
-        }.Rules(schedule.Name ?? "");
-
-    private static NamedSchedule[] SchedulesOf(VolumeView volume) =>
-    [
-        new() { Snapshots = volume.SnapshotSchedule, Backups = volume.BackupSchedule },
-        .. volume.Schedules ?? [],
-    ];
+        schedule.Snapshots is { } counts ? SnapshotRules.RecordOf(counts).Rules(schedule.Name ?? "") : [];
 
     private async Task<string?> DescribeAsync(VolumeView[] volumes)
     {
@@ -96,7 +84,7 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
         string[] ended =
         [
             .. from volume in volumes
-               from former in SchedulesOf(volume)
+               from former in volume.AllSchedules()
                where wanted.Backups is not null && former.Backups is not null && former.Name == wanted.Name &&
                    (!wanted.Covers(volume) || former.Backups.Repository != wanted.Backups.Repository)
                select $"{volume.Name} to {former.Backups!.Repository}",
@@ -148,14 +136,14 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
             new SnapshotTimetable([.. schedules.SelectMany(RulesOf)], known, now).ExpiredByNextRound()
                 .Select(one => $"{volume.Name}@{one.Name}");
 
-        NamedSchedule[] before = SchedulesOf(volume);
+        NamedSchedule[] before = volume.AllSchedules();
         return ExpiredBy(before.Where(one => one.Name != wanted.Name).Append(wanted))
             .Except(ExpiredBy(before), StringComparer.Ordinal);
     }
 
     private async Task<string[]> BackupsAsync(BackupScheduleSettings schedule, VolumeView[] volumes)
     {
-        BackupScheduleSettings? FormerOf(VolumeView volume) => SchedulesOf(volume).FirstOrDefault(
+        BackupScheduleSettings? FormerOf(VolumeView volume) => volume.AllSchedules().FirstOrDefault(
             one => one.Name == wanted.Name && one.Backups?.Repository == schedule.Repository)?.Backups;
 
         BackupRetention? keep = SnapshotRules.RetentionOf(schedule);
@@ -204,15 +192,10 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
             return [];
         }
 
-        var retention = new Retention(
-            keep.Last, keep.Daily, keep.Weekly, keep.Monthly, keep.Hourly, keep.Yearly)
-        {
-            Interval = (schedule.Every ?? Period.Day).Length(),
-        };
+        Retention retention = OrderedWork.RetentionOf(keep, schedule.Every ?? Period.Day);
         var request = new PruneRequest(Volume: null, retention, Delete: [], TakesUnfinished: false)
         {
-            Owners = [.. volumes.Select(
-                one => BackupOwner.Parse(BackupLines.OwnerOf(one.Id, wanted.Name, keep))!)],
+            Owners = [.. volumes.Select(one => OrderedWork.OwnerOf(one.Id, wanted.Name, keep))],
         };
         DateTimeOffset now = NowAfter(heads.Keys.Select(BackupNames.TimeOf).OfType<DateTimeOffset>());
         var expiry =

@@ -146,6 +146,7 @@ internal static class SnapshotTables
             $"{When(schedule)}{(schedule.Freeze ? ", frozen," : "")} " +
             $"{(schedule.Node is { } node ? $"by node {node} " : "")}to {schedule.Repository}; " +
             $"keeps {(kept.Length == 0 ? "all" : kept)}" +
+            (schedule.LimitBytesPerSecond is { } limit ? $"; at most {Sizes.Format(limit)}/s" : "") +
             (schedule.TrialRestore ? "; trial restore monthly" : "");
     }
 
@@ -153,8 +154,8 @@ internal static class SnapshotTables
     public static string When(BackupScheduleSettings schedule) => schedule.Every switch
     {
         Period.Hour => $"hourly at minute {schedule.At[^2..]}",
-        null or Period.Day => $"daily at {schedule.At} UTC",
-        { } period => $"{ValueWords.Of(period)}ly at {schedule.At} UTC",
+        null or Period.Day => $"daily at {schedule.At} {schedule.TimeZone ?? "UTC"}",
+        { } period => $"{ValueWords.Of(period)}ly at {schedule.At} {schedule.TimeZone ?? "UTC"}",
     };
 
     private static string Counts(params (int? Count, string Kind)[] counts) =>

@@ -36,9 +36,12 @@ internal sealed class StandbyOptions
         HelpName = "N",
     };
 
-    private readonly Option<long?> _limit = new($"--{Limit}")
+    private readonly Option<long?> _limit = LimitOption("received");
+
+    /// <param name="what">Which bytes it limits.</param>
+    public static Option<long?> LimitOption(string what) => new($"--{Limit}")
     {
-        Description = "Maximum bytes received per second, with K, M, G; or none (the default)",
+        Description = $"Maximum bytes {what} per second, with K, M, G; or none (the default)",
         HelpName = "SIZE",
         CustomParser = result =>
         {

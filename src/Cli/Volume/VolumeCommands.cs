@@ -182,7 +182,9 @@ internal sealed class VolumeCommands(CompletionNames names)
 
             IReadOnlyList<ServiceView> services = volumes.All(volume => volume.Service is null) ? []
                 : await session.Cluster.CallAsync(ServiceApi.Services, session.Ended);
-            session.Output.Text(VolumeExport.Of(volumes, session.Output.IsJson, services));
+            IReadOnlyList<NamedSchedule> named =
+                await session.Cluster.CallAsync(SnapshotApi.Schedules, session.Ended);
+            session.Output.Text(VolumeExport.Of(volumes, session.Output.IsJson, services, named));
             foreach (VolumeView volume in volumes.Where(one => one.Attachment?.HasTls() == true))
             {
                 session.Output.Remark(

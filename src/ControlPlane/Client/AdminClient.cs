@@ -67,11 +67,17 @@ internal sealed class AdminClient(IAdminLink link) : IDisposable
     /// <summary>Writes whole blocks, up to 1 MiB, to a volume that is being filled.</summary>
     public Task FillAsync(
         string volume, string fill, long offsetBytes, ReadOnlyMemory<byte> bytes,
-        CancellationToken cancellationToken)
+        CancellationToken cancellationToken) =>
+        PutAsync(DataApi.FillBytes, volume, fill, offsetBytes, bytes, cancellationToken);
+
+    /// <summary>Sends whole blocks to a filling or a refill.</summary>
+    public Task PutAsync(
+        Endpoint<byte[], Nothing> endpoint, string volume, string fill, long offsetBytes,
+        ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
         SnapshotRules.Range(offsetBytes, bytes.Length, AdminMedia.MaxWriteBytes);
         return _connection.PutBytesAsync(
-            DataApi.FillBytes.For(volume, fill, offsetBytes).Target, bytes, cancellationToken);
+            endpoint.For(volume, fill, offsetBytes).Target, bytes, cancellationToken);
     }
 
     private static ByteArrayContent? BodyOf<TRequest, TReply>(

@@ -302,8 +302,8 @@ internal sealed record JobView
 
     /// <summary>
     /// What it does: replica-change, replica-replacement, scrub, rollback, clone, node-drain, disk-drain,
-    /// maintenance, node-replacement or balance. The cluster itself begins catch-up, unfinished-change,
-    /// rebuild, scheduled-scrub and policy.
+    /// maintenance, node-replacement, balance or backup. The cluster itself begins catch-up,
+    /// unfinished-change, rebuild, scheduled-scrub, policy and scheduled-backup.
     /// </summary>
     public string? Kind { get; init; }
 

@@ -33,6 +33,7 @@ internal static class EventKinds
         BackupMoved = Warning("backup-moved"),
         BackupOverdue = Warning("backup-overdue"),
         BackupStranded = Warning("backup-stranded"),
+        BackupWarning = Warning("backup-warning"),
         BlockRepaired = Warning("block-repaired"),
         CertificateNotRenewed = Warning("certificate-not-renewed"),
         ChecksumsLost = Warning("checksums-lost"),

@@ -81,8 +81,14 @@ internal sealed record BackupScheduleSettings
     /// <summary>How often; null for each day.</summary>
     public Period? Every { get; init; }
 
-    /// <summary>The time of day in UTC, HH:MM; of an hourly schedule only the minutes count.</summary>
+    /// <summary>The time of day, HH:MM; of an hourly schedule only the minutes count.</summary>
     public required string At { get; init; }
+
+    /// <summary>The zone of that time, such as Europe/Berlin; null for UTC.</summary>
+    public string? TimeZone { get; init; }
+
+    /// <summary>The most bytes a second to and from the repository; null for no limit.</summary>
+    public long? LimitBytesPerSecond { get; init; }
 
     /// <summary>The node that runs it; in a request, the node that receives it, or null.</summary>
     public string? Node { get; init; }
@@ -131,6 +137,11 @@ internal sealed record BackupScheduleSettings
     /// <summary>Whether the volume hook freezes the filesystem around the cut.</summary>
     public bool Freeze { get; init; }
 }
+
+/// <summary>A backup schedule that is to run now. Give one of the two.</summary>
+/// <param name="Schedule">The name of a schedule.</param>
+/// <param name="Volume">The volume whose own schedule it is.</param>
+internal sealed record BackupRunRequest(string? Schedule = null, string? Volume = null);
 
 /// <summary>What one backup schedule has achieved for a volume, in its own repository.</summary>
 /// <param name="Repository">That repository.</param>

@@ -99,6 +99,12 @@ internal static class SnapshotApi
     public static Endpoint<Nothing, Nothing> DeleteBackupSchedule { get; } =
         new($"DELETE /v1/backup-schedules/{ScheduleName}");
 
+    /// <summary>Run a backup schedule now</summary>
+    /// <remarks>Its node first finishes the backups that it is making.</remarks>
+    /// <value>The job</value>
+    public static Endpoint<BackupRunRequest, JobView> RunBackupSchedule { get; } =
+        new($"POST /v1/backup-runs", SnapshotRules.Checked);
+
     /// <summary>Record how a backup or a trial restore has ended</summary>
     /// <value>The volume</value>
     public static Endpoint<BackupOutcome, VolumeView> RecordBackup { get; } =

@@ -335,4 +335,8 @@ internal sealed record SnapshotSummary(
 /// <param name="Undo">The name of the snapshot that has the former contents; null for none.</param>
 /// <param name="Problem">Why it cannot be finished; null while it can.</param>
 internal sealed record RestoreView(
-    string Snapshot, ulong? Job = null, string? Undo = null, string? Problem = null);
+    string Snapshot, ulong? Job = null, string? Undo = null, string? Problem = null)
+{
+    /// <summary>True if the source is a backup, which has no job; else absent.</summary>
+    public bool? IsOfBackup { get; init; }
+}

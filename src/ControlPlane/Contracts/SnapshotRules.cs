@@ -66,7 +66,7 @@ internal static class SnapshotRules
         TimeOnly.TryParseExact(text, "H:mm", CultureInfo.InvariantCulture, DateTimeStyles.None, out var time)
             && !text.StartsWith("24", StringComparison.Ordinal) // The parser reads 24:00 as 00:00.
             ? (time.Hour * 60) + time.Minute
-            : throw Wrong($"at: '{text}' is not a time of day: use 00:00 to 23:59, in UTC");
+            : throw Wrong($"at: '{text}' is not a time of day: use 00:00 to 23:59");
 
     public static SnapshotRequest Checked(SnapshotRequest request)
     {
@@ -80,6 +80,14 @@ internal static class SnapshotRules
     public static RollbackRequest Checked(RollbackRequest request)
     {
         Group([.. request.Snapshots.Select(text => Snapshot(text ?? "").Volume)]);
+        return request;
+    }
+
+    public static RefillRequest Checked(RefillRequest request)
+    {
+        Group([.. request.Volumes.Select(one => one?.Volume ?? "")]);
+        Refuse("backup", request.Volumes.Select(one => ScheduleRules.ProblemOfFilling(one.Backup ?? ""))
+            .FirstOrDefault(problem => problem is not null));
         return request;
     }
 
@@ -150,6 +158,14 @@ internal static class SnapshotRules
                 "ask for one, or leave them out");
     }
 
+    public static BackupRunRequest Checked(BackupRunRequest request)
+    {
+        Optional(request.Schedule, name => Name("schedule", name));
+        Optional(request.Volume, Volume);
+        return request.Schedule is null != request.Volume is null
+            ? request : throw Wrong("name a volume, or a schedule with --name");
+    }
+
     public static BackupOutcome Checked(BackupOutcome outcome)
     {
         Refuse("result", ScheduleRules.ProblemOf(
@@ -176,7 +192,8 @@ internal static class SnapshotRules
         Repository = schedule.Repository, MinuteOfDay = MinuteOfDay(schedule.At), Node = node,
         SinceMs = sinceMs, CredentialsFile = schedule.CredentialsFile, NamingKeyFile = schedule.NamingKeyFile,
         Freezes = schedule.Freeze, Every = schedule.Every == Period.Day ? null : schedule.Every,
-        Keep = RetentionOf(schedule),
+        Keep = RetentionOf(schedule), TimeZone = schedule.TimeZone,
+        BytesPerSecond = schedule.LimitBytesPerSecond is 0 ? null : schedule.LimitBytesPerSecond,
         Trial = !schedule.TrialRestore ? null : new TrialSettings
         {
             RestoreKeyFile = schedule.KeyFile, CheckProgram = schedule.CheckProgram,

@@ -4,7 +4,7 @@ namespace Ublk.ControlPlane.Control;
 
 /// <summary>
 /// Decides which work of a backup schedule is due. All that it knows is in the metadata, so a restart
-/// neither repeats nor forgets anything. No clock and no I/O.
+/// neither repeats nor forgets anything. No clock, and no I/O but for the rules of a time zone.
 /// </summary>
 internal static class BackupTimetable
 {
@@ -38,18 +38,30 @@ internal static class BackupTimetable
     /// <param name="failedRuns">The runs that have failed in a row.</param>
     public static long NextRunMs(BackupScheduleRecord schedule, BackupResultRecord last, int failedRuns)
     {
-        long NextMs(Period period)
-        {
-            var at = DateTimeOffset.FromUnixTimeMilliseconds(last.AtMs);
-            long offsetMs = schedule.MinuteOfDay % (period == Period.Hour ? 60 : int.MaxValue) * MinuteMs;
-            long sameMs = period.StartOf(at).ToUnixTimeMilliseconds() + offsetMs;
-            return sameMs > last.AtMs
-                ? sameMs : period.StartOf(at, later: 1).ToUnixTimeMilliseconds() + offsetMs;
-        }
+        long NextMs(Period period) => NextTime(schedule, period, last.AtMs).ToUnixTimeMilliseconds();
 
+        failedRuns = last.IsCancelled ? 0 : failedRuns;
         long dueMs = NextMs(failedRuns > 0 && schedule.Period > Period.Day ? Period.Day : schedule.Period);
         int retry = failedRuns % (s_retryMinutes.Length + 1);
         return retry == 0 ? dueMs : Math.Min(dueMs, last.AtMs + (s_retryMinutes[retry - 1] * MinuteMs));
+    }
+
+    // The calendar is counted on the wall clock. A time that a change of the clocks skips comes an hour
+    // later, and one that it repeats counts once. A node that has lost the zone's rules goes on in UTC.
+    private static DateTimeOffset NextTime(BackupScheduleRecord schedule, Period period, long afterMs)
+    {
+        TimeZoneInfo zone = schedule.TimeZone is { } name &&
+            TimeZoneInfo.TryFindSystemTimeZoneById(name, out TimeZoneInfo? found) ? found : TimeZoneInfo.Utc;
+        var after = DateTimeOffset.FromUnixTimeMilliseconds(afterMs);
+        TimeSpan offset = zone.GetUtcOffset(after);
+        DateTimeOffset At(int later)
+        {
+            DateTimeOffset wall = period.StartOf(after + offset, later)
+                .AddMinutes(period == Period.Hour ? schedule.MinuteOfDay % 60 : schedule.MinuteOfDay);
+            return wall - (period == Period.Hour ? offset : zone.GetUtcOffset(wall.DateTime));
+        }
+
+        return At(0) > after ? At(0) : At(1);
     }
 
     // It follows a run, and so falls into the quiet hours that the operator has chosen.

@@ -4,11 +4,21 @@ using Ublk.Replication.Snapshots;
 
 namespace Ublk.ControlPlane.Control;
 
-/// <summary>A volume that only a restore or a standby's round uses. A request that fails throws.</summary>
-internal interface IRestoredVolume
+/// <summary>What a restore writes to. A request that fails throws.</summary>
+internal interface IRestoreTarget
 {
     int BlockBytes { get; }
 
+    /// <summary>Makes up to 1 MiB hold some bytes, by writing only the blocks that differ.</summary>
+    /// <param name="isDamaged">Whether all blocks are written, because some replica is wrong there.</param>
+    Task PutAsync(long offsetBytes, Memory<byte> wanted, bool isDamaged = false);
+
+    Task FlushAsync();
+}
+
+/// <summary>A volume that only a restore or a standby's round uses.</summary>
+internal interface IRestoredVolume : IRestoreTarget
+{
     /// <summary>False if the range cannot be read, as a corrupt block cannot.</summary>
     Task<bool> TryReadAsync(long offsetBytes, Memory<byte> buffer);
 
@@ -16,11 +26,7 @@ internal interface IRestoredVolume
 
     Task ZeroAsync(long offsetBytes, int lengthBytes);
 
-    Task FlushAsync();
-
-    /// <summary>Makes up to 1 MiB hold some bytes, by writing only the blocks that differ.</summary>
-    /// <param name="isDamaged">Whether all blocks are written, because some replica is wrong there.</param>
-    async Task PutAsync(long offsetBytes, Memory<byte> wanted, bool isDamaged = false)
+    async Task IRestoreTarget.PutAsync(long offsetBytes, Memory<byte> wanted, bool isDamaged)
     {
         using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(wanted.Length);
         Memory<byte> found = lent.Memory[..wanted.Length];
@@ -32,15 +38,18 @@ internal interface IRestoredVolume
 }
 
 /// <summary>
-/// Gives a volume the bytes of a snapshot by ordinary writes, so that its marks and later snapshots stay
-/// valid. It writes only blocks that differ, and keeps nothing: after a crash, it is simply run again.
+/// Gives a volume the bytes of a snapshot or a backup by ordinary writes, so that its marks and snapshots
+/// stay valid. It writes only blocks that differ, and keeps nothing: after a crash, it is simply run again.
 /// </summary>
-internal sealed class VolumeRestore(IFrozenImage snapshot, IRestoredVolume volume)
+internal sealed class VolumeRestore(IFrozenImage snapshot, IRestoreTarget volume)
 {
-    private const int PiecesAtOnce = 4;
-
     private long _doneBytes;
     private long _totalBytes;
+
+    public int PiecesAtOnce { get; init; } = 4;
+
+    /// <summary>Is told the <see cref="Part"/> after each piece, on any thread.</summary>
+    public Action<double>? OnProgress { get; init; }
 
     /// <summary>The part that is done, 0 to 1. Any thread.</summary>
     public double Part => (double)Volatile.Read(ref _doneBytes) / Math.Max(1, Volatile.Read(ref _totalBytes));
@@ -73,6 +82,7 @@ internal sealed class VolumeRestore(IFrozenImage snapshot, IRestoredVolume volum
                 await UseWantedAsync(
                     piece, wanted => volume.PutAsync(piece.OffsetBytes, wanted, areDamaged), failed);
                 _ = Interlocked.Add(ref _doneBytes, piece.LengthBytes);
+                OnProgress?.Invoke(Part);
             },
             ended);
         await volume.FlushAsync();

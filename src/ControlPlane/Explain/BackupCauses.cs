@@ -9,32 +9,21 @@ internal static class BackupCauses
 {
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =
-        [.. ((Cause[])[Overdue, NodeAway, Failed, TrialFailed, NotEncrypted])
-        .Select(cause => (Cause)(s => s.Facts.NamedBackups.Count == 0 ? cause(s)
-            : cause(s).Concat(NamedOf(s).SelectMany(named => cause(named)))))];
+        [For(Overdue), For(NodeAway), For(Failed), For(TrialFailed), For(NotEncrypted)];
 
-    // The volume as if each named schedule were its own.
-    private static IEnumerable<VolumeSituation> NamedOf(VolumeSituation s) => s.Facts.NamedBackups.Select(
-        one => new VolumeSituation(s.Facts with
-        {
-            Record = one,
-            View = s.Facts.View with
-            {
-                BackupSchedule = s.Facts.View.Schedules?
-                    .FirstOrDefault(named => named.Backups is not null &&
-                        named.Name == one.BackupSchedule!.Name)?.Backups,
-            },
-        }));
+    private static Cause For(Func<VolumeSituation, ScheduledBackup, IEnumerable<Finding>> cause) => s =>
+        s.Phase is VolumePhase.Creating or VolumePhase.Deleting
+            ? [] : s.Facts.Backups.SelectMany(one => cause(s, one));
 
-    private static IEnumerable<Finding> Overdue(VolumeSituation s)
+    private static IEnumerable<Finding> Overdue(VolumeSituation s, ScheduledBackup backup)
     {
-        long nowMs = s.Facts.Now.ToUnixTimeMilliseconds();
-        if (ScheduleOf(s) is not { } schedule || !ScheduleRules.IsOverdue(s.Facts.Record, nowMs))
+        (long nowMs, BackupScheduleRecord schedule) = (s.Facts.Now.ToUnixTimeMilliseconds(), backup.Schedule);
+        if (!backup.IsOverdue(nowMs))
         {
             yield break;
         }
 
-        string last = ScheduleRules.Believed(ScheduleRules.LastGoodOf(s.Facts.Record), nowMs) is { } good
+        string last = ScheduleRules.Believed(backup.LastGood, nowMs) is { } good
             ? $"its last good one is {Durations.Format((nowMs - good.AtMs) / 1000)} old"
             : "it has no good one";
         (string why, Advice advice) = AbsenceOf(s, schedule) ?? (
@@ -46,10 +35,11 @@ internal static class BackupCauses
     }
 
     // Once a backup is overdue, that finding says the same.
-    private static IEnumerable<Finding> NodeAway(VolumeSituation s)
+    private static IEnumerable<Finding> NodeAway(VolumeSituation s, ScheduledBackup backup)
     {
-        if (ScheduleOf(s) is { } schedule && AbsenceOf(s, schedule) is var (why, advice) &&
-            !ScheduleRules.IsOverdue(s.Facts.Record, s.Facts.Now.ToUnixTimeMilliseconds()))
+        BackupScheduleRecord schedule = backup.Schedule;
+        if (AbsenceOf(s, schedule) is var (why, advice) &&
+            !backup.IsOverdue(s.Facts.Now.ToUnixTimeMilliseconds()))
         {
             yield return Findings.Of(
                 FindingCode.BackupNodeAway,
@@ -62,7 +52,7 @@ internal static class BackupCauses
         NodeOf(s, schedule) switch
         {
             null => (
-                (s.Facts.View.BackupSchedule?.Node is { } name ? $"Node {name}, which ran its schedule,"
+                (SettingsOf(s, schedule)?.Node is { } name ? $"Node {name}, which ran its schedule,"
                     : "The node that ran its schedule") +
                 " was removed or replaced; set the schedule again on a node that has the repository",
                 OperatorCommand.ShowBackups(s.Volume)),
@@ -73,25 +63,27 @@ internal static class BackupCauses
         };
 
     private static NodeView? NodeOf(VolumeSituation s, BackupScheduleRecord schedule) =>
-        s.Facts.View.BackupSchedule is { IsStranded: true } ? null : s.Facts.Nodes.FirstOrDefault(
+        SettingsOf(s, schedule) is { IsStranded: true } ? null : s.Facts.Nodes.FirstOrDefault(
             one => one.Id == schedule.Node && one.Standing != NodeStanding.Removed);
 
-    private static IEnumerable<Finding> Failed(VolumeSituation s)
+    private static IEnumerable<Finding> Failed(VolumeSituation s, ScheduledBackup backup)
     {
-        if (ScheduleOf(s) is { } schedule && s.Facts.Record.Backups?.LastRun is { Problem: { } problem })
+        BackupScheduleRecord schedule = backup.Schedule;
+        if (backup.History.LastRun is { Problem: { } problem })
         {
             yield return Findings.Of(FindingCode.BackupFailed, Severity.Warning,
                 $"the last scheduled backup of volume {s.Volume}{From(schedule)} " +
                 $"failed{Phrase.InParentheses(problem)}. It is tried again; to do so now, fix the cause " +
-                "and set the schedule again.",
+                "and run 'qublk backup schedule run " +
+                $"{(schedule.Name is { } name ? $"--name {name}" : s.Volume)}'.",
                 OperatorCommand.ShowBackups(s.Volume));
         }
     }
 
-    private static IEnumerable<Finding> TrialFailed(VolumeSituation s)
+    private static IEnumerable<Finding> TrialFailed(VolumeSituation s, ScheduledBackup backup)
     {
-        if (ScheduleOf(s) is { Trial: not null } schedule &&
-            ScheduleRules.LastTrialOf(s.Facts.Record) is { Problem: { } problem })
+        BackupScheduleRecord schedule = backup.Schedule;
+        if (schedule.Trial is not null && backup.LastTrial is { Problem: { } problem })
         {
             yield return Findings.Of(FindingCode.TrialRestoreFailed, Severity.Warning,
                 $"the last trial restore of volume {s.Volume}{From(schedule)} " +
@@ -102,9 +94,10 @@ internal static class BackupCauses
     }
 
     // A schedule cannot write to an encrypted repository without the naming key.
-    private static IEnumerable<Finding> NotEncrypted(VolumeSituation s)
+    private static IEnumerable<Finding> NotEncrypted(VolumeSituation s, ScheduledBackup backup)
     {
-        if (ScheduleOf(s) is { NamingKeyFile: null } schedule && (ScheduleRules.IsS3(schedule.Repository) ||
+        BackupScheduleRecord schedule = backup.Schedule;
+        if (schedule.NamingKeyFile is null && (ScheduleRules.IsS3(schedule.Repository) ||
             DiskChoice.AreEncrypted(s.Replicas.Select(replica => replica.Disk?.IsEncrypted))))
         {
             yield return Findings.Of(FindingCode.BackupNotEncrypted, Severity.Note,
@@ -117,6 +110,9 @@ internal static class BackupCauses
     private static string From(BackupScheduleRecord schedule) =>
         schedule.Name is { } name ? $" from schedule {name}" : "";
 
-    private static BackupScheduleRecord? ScheduleOf(VolumeSituation s) =>
-        s.Phase is VolumePhase.Creating or VolumePhase.Deleting ? null : s.Facts.Record.BackupSchedule;
+    // It has the name of the schedule's node, also after that has left.
+    private static BackupScheduleSettings? SettingsOf(VolumeSituation s, BackupScheduleRecord schedule) =>
+        schedule.Name is null ? s.Facts.View.BackupSchedule
+            : s.Facts.View.Schedules
+                ?.FirstOrDefault(one => one.Backups is not null && one.Name == schedule.Name)?.Backups;
 }

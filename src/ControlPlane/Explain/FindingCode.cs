@@ -338,7 +338,7 @@ internal static partial class FindingCode
     public const string BackupNodeAway = "backup-node-away";
 
     /// <summary>The last scheduled backup failed, or could not delete the old ones.</summary>
-    /// <remarks>Fix the cause that the finding names. Setting the schedule again retries at once.</remarks>
+    /// <remarks>Fix the cause that the finding names. <c>backup schedule run</c> retries at once.</remarks>
     public const string BackupFailed = "backup-failed";
 
     /// <summary>The last trial restore failed. The backups may be useless.</summary>

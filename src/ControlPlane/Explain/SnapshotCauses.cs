@@ -20,7 +20,7 @@ internal static class SnapshotCauses
 
         string work = volume switch
         {
-            { Restore: { } restore } => $"getting the contents of snapshot {restore.Title}",
+            { Restore: { } restore } => $"getting the contents of {restore.What}",
             { Filling: { } source } => $"being filled from {Phrase.OneLine(source)}",
             _ => "a standby",
         };
@@ -51,7 +51,7 @@ internal static class SnapshotCauses
 
         (string remedy, Advice command) = RemedyOfRestore(s, volume, restore);
         yield return Findings.Of(FindingCode.RestoreFailed, Severity.Critical,
-            $"volume {s.Volume} has only a part of snapshot {restore.Title}, and cannot be used" +
+            $"volume {s.Volume} has only a part of {restore.What}, and cannot be used" +
             $"{Phrase.InParentheses(problem)}. {remedy}", command);
     }
 
@@ -64,8 +64,10 @@ internal static class SnapshotCauses
         }
 
         RestoreGroup? group = s.Facts.RestoreGroup;
+        string work = restore.IsOfBackup ? "restore" : "rollback";
         string others = group?.Finished is [_, ..] finished
-            ? $"The same rollback has finished for {Phrase.And(finished)}. " : "";
+            ? $"The same {work} has finished for {Phrase.And(finished)}. " : "";
+        others += restore.IsOfBackup ? "Wait for that command, repeat it, or give up. " : "";
         if (restore.Undo is { } undo)
         {
             string words = group?.UndoWords ?? $"{s.Volume}@{undo}";

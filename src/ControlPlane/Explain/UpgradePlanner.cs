@@ -98,7 +98,7 @@ internal sealed class UpgradePlanner(
             yield return new Obstacle("no-leader", "the metadata has no leader", OperatorCommand.Status.Line);
         }
 
-        foreach (JobView job in cluster.Jobs.Where(job => job.Stage == JobStage.Running))
+        foreach (JobView job in cluster.Jobs.Where(job => job.IsInTheWay()))
         {
             yield return new Obstacle("job", $"job {job.Id} runs: {job.Title}", $"qublk job {job.Id}");
         }

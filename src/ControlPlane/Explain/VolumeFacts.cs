@@ -75,8 +75,8 @@ internal sealed record VolumeFacts
     /// <summary>The volume's record in this node's copy of the metadata.</summary>
     public required VolumeRecord Record { get; init; }
 
-    /// <summary>The record once for each named backup schedule, with that schedule and its history.</summary>
-    public IReadOnlyList<VolumeRecord> NamedBackups { get; init; } = [];
+    /// <summary>Its backup schedules, named or its own.</summary>
+    public IReadOnlyList<ScheduledBackup> Backups { get; init; } = [];
 
     /// <summary>The service that it belongs to; null for none.</summary>
     public ServiceView? Service { get; init; }

@@ -31,11 +31,16 @@ internal static partial class ClusterMachine
     private static bool AreValid(IReadOnlyList<JobStep?>? steps) =>
         steps?.All(step => step is { Volume: not null }) == true;
 
+    // Hourly backups would push all other jobs out of the list.
+    private static bool Repeats(JobRecord job, JobRecord old) =>
+        job.StoredKind == JobKind.ScheduledBackup && (job.Title, job.Subject) == (old.Title, old.Subject);
+
     private static ClusterState WithJob(ClusterState state, JobRecord job) => state with
     {
         RecordedJobs =
         [
-            .. state.Jobs.Where((old, at) => old.IsRunning || at > state.Jobs.Count - ClusterRules.KeptJobs),
+            .. state.Jobs.Where((old, at) =>
+                old.IsRunning || (at > state.Jobs.Count - ClusterRules.KeptJobs && !Repeats(job, old))),
             job with { Id = Math.Max(job.Id, state.Jobs is [.., var last] ? last.Id : 0) + 1 },
         ],
     };

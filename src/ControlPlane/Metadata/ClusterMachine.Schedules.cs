@@ -136,9 +136,9 @@ internal static partial class ClusterMachine
 
         // The command that makes a backup knows its repository, but not the schedule that has begun it.
         BackupHistory known = volume.Backups ?? new BackupHistory();
-        VolumeRecord[] named = [.. volume.ByBackupSchedule(state)
-            .Where(one => one.BackupSchedule is { Name: { } name } schedule && (name == record.Schedule ||
-                (record.Work == BackupWork.Backup && schedule.Repository == result.Repository)))];
+        ScheduledBackup[] named = [.. volume.ScheduledBackups(state)
+            .Where(one => one.Schedule.Name is { } name && (name == record.Schedule ||
+                (record.Work == BackupWork.Backup && one.Schedule.Repository == result.Repository)))];
 
         // A named schedule's successes must not hide that the volume's own one fails.
         bool isForeign = (record.Schedule is not null && record.Work == BackupWork.Run) ||
@@ -147,8 +147,7 @@ internal static partial class ClusterMachine
         BackupHistory own = isForeign ? known : known.After(record.Work, result, volume.BackupSchedule);
         VolumeRecord next = named.Aggregate(
             own == known ? volume : volume with { Backups = own }, (changed, one) => WithHistory(
-                changed, one.BackupSchedule!.Name!,
-                (one.Backups ?? new()).After(record.Work, result, one.BackupSchedule)));
+                changed, one.Schedule.Name!, one.History.After(record.Work, result, one.Schedule)));
         return ReferenceEquals(next, volume) ? Change.Nothing : To(state, next);
     }
 

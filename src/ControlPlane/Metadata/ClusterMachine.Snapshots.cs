@@ -165,8 +165,13 @@ internal static partial class ClusterMachine
             return Change.Not(CommandStatus.Invalid, "invalid restore");
         }
 
-        if (state.VolumeWithId(restore.Source.Volume) is not { Standing: VolumeStanding.Ready } ||
-            state.Snapshot(restore.Source) is not { } snapshot)
+        bool isReady = state.VolumeWithId(restore.Source.Volume) is { Standing: VolumeStanding.Ready };
+        if (restore is { IsOfBackup: true, Problem: not null })
+        {
+            return isReady ? null : Change.Not(CommandStatus.NotFound, "the volume was deleted meanwhile");
+        }
+
+        if (!isReady || state.Snapshot(restore.Source) is not { } snapshot)
         {
             return Change.Not(CommandStatus.NotFound, $"snapshot {restore.Title} was deleted meanwhile");
         }

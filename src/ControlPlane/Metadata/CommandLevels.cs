@@ -16,6 +16,12 @@ internal static class CommandLevels
         RaiseLevel or
         ChangeExpiry or DeleteSnapshot { ExpiresAt: not null } or
         BeginJob { Job: { StoredKind: not null } or { StoredReplica: not null } or { WasCancelled: true } } or
+        RecordBackup { Result.IsCancelled: true } or
+        CreateVolume { Restore.IsOfBackup: true } or CreateVolume { Original.IsOfBackup: true } or
+        AcceptLoss { Unfinished.Restore.IsOfBackup: true } or
+        RecordRestore { Span.Restore.IsOfBackup: true } or
+        ScheduleBackups { Schedule: { TimeZone: not null } or { BytesPerSecond: not null } } or
+        SetSchedule { Schedule.Backups: { TimeZone: not null } or { BytesPerSecond: not null } } or
         EndJobStep { Cancels: true } or
         ChangeVolume { VerifiesEveryRead: not null } or ChangeVolume { IsConverted: not null } or
         CreateVolume { Policies.Scrub.IsNever: true } or SetPolicies { Policies.Scrub.IsNever: true } or
@@ -27,6 +33,10 @@ internal static class CommandLevels
         BeginStandby { Standby: { StoredTrouble: not null } or { KeptPoints: not null } } ||
         (command is DefineService { Definition.Address: var address } &&
             ServiceAddress.Parse(address)?.Interface is not null) ||
+        (command is BeginJob { Job.Steps: { } begun } && begun.Any(IsNew)) ||
+        (command is ReplaceNode { Steps: { } steps } && steps.Any(IsNew)) ||
+        (command is BeginRollback { Volumes: { } parts } &&
+            parts.Any(one => one?.Restore?.IsOfBackup == true)) ||
         (command is RecordSnapshots { Snapshots: { } all } &&
             all.Any(one => one?.Snapshot?.ExpiresAt is not null));
 
@@ -79,4 +89,8 @@ internal static class CommandLevels
         $"node {node} runs a release before {ClusterRules.PreviousRelease}, which cannot run beside this " +
         $"one. Upgrade all nodes to {ClusterRules.PreviousRelease} first, one at a time; or stop all " +
         "daemons, upgrade every node, and then start them";
+
+    private static bool IsNew(JobStep? step) => step is
+        { Kind: JobStepKind.Backup } or { Restore.IsOfBackup: true } or { Schedule: not null } or
+        { ScheduleOwner: not null };
 }

@@ -21,6 +21,9 @@ internal enum JobStepKind
 
     /// <summary>Has a volume's writer finish its <see cref="VolumeRecord.Restore"/>.</summary>
     Restore,
+
+    /// <summary>Runs backup schedules. Their node does that, not the leader.</summary>
+    Backup,
 }
 
 /// <summary>Why a job was begun. The cluster itself begins those from <see cref="CatchUp"/> on.</summary>
@@ -38,11 +41,13 @@ internal enum JobKind
     Maintenance,
     NodeReplacement,
     Balance,
+    Backup,
     CatchUp,
     UnfinishedChange,
     Rebuild,
     ScheduledScrub,
     Policy,
+    ScheduledBackup,
 }
 
 /// <summary>One step of a job. It names a goal, so any node can repeat it after an interruption.</summary>
@@ -63,6 +68,12 @@ internal sealed record JobStep(JobStepKind Kind, string Volume)
 
     /// <summary>The restore that it is for.</summary>
     public RestoreRecord? Restore { get; init; }
+
+    /// <summary>The name of the backup schedule that is to run now; null for none.</summary>
+    public string? Schedule { get; init; }
+
+    /// <summary>The ID of the volume whose own backup schedule is to run now; null for none.</summary>
+    public string? ScheduleOwner { get; init; }
 
     /// <summary>The new write quorum; 0 for a majority, or unchanged for a replacement.</summary>
     public int WriteQuorum { get; init; }
@@ -86,6 +97,9 @@ internal sealed record JobStep(JobStepKind Kind, string Volume)
         Kind is JobStepKind.AddReplica or JobStepKind.RemoveReplica or JobStepKind.FinishChange;
 
     public bool Names(ReplicaRecord replica) => replica.Incarnation == Incarnation || replica == Leaving;
+
+    public bool AsksFor(ScheduledBackup backup) =>
+        backup.Schedule.Name is { } name ? name == Schedule : backup.Volume.Id == ScheduleOwner;
 
     /// <summary>Its new replica; null while the volume does not have it.</summary>
     public ReplicaRecord? FreshIn(VolumeRecord volume) =>
@@ -164,8 +178,16 @@ internal sealed record JobRecord(string Subject, string Title, IReadOnlyList<Job
     /// <summary>The node that it is about; null if its subject is none.</summary>
     [JsonIgnore]
     public string? Node =>
+        IsOfBackups ||
         Kind is JobKind.NodeDrain or JobKind.DiskDrain or JobKind.Maintenance or JobKind.NodeReplacement
             ? Subject : null;
+
+    [JsonIgnore]
+    public bool IsOfBackups => StoredKind is JobKind.Backup or JobKind.ScheduledBackup;
+
+    /// <summary>The node that makes its backups; null if it makes none, or has ended.</summary>
+    [JsonIgnore]
+    public uint? BackupNode => Steps is [{ Kind: JobStepKind.Backup } step] ? step.Node : null;
 
     /// <summary>
     /// Whether no command has begun it, so that it makes way for the deletion of its volume.

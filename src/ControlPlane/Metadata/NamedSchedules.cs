@@ -32,23 +32,34 @@ internal sealed record MoveBackups(string? Owner, BackupScheduleRecord Former, u
 /// <summary>What a volume's own schedules and the named ones ask of it together.</summary>
 internal static class NamedSchedules
 {
+    /// <summary>All schedules that are for a volume. Its own come first, and have an empty name.</summary>
+    public static IEnumerable<ScheduleRecord> SchedulesIn(this VolumeRecord volume, ClusterState state)
+    {
+        if (volume.SnapshotSchedule is { } snapshots)
+        {
+            yield return new("", [volume.Id], Selector: null) { Snapshots = snapshots };
+        }
+
+        if (volume.BackupSchedule is { } backups)
+        {
+            yield return new("", [volume.Id], Selector: null) { Backups = backups };
+        }
+
+        foreach (ScheduleRecord named in state.Schedules.Where(one => one.AppliesTo(volume)))
+        {
+            yield return named;
+        }
+    }
+
     /// <summary>The rules of all its snapshot schedules.</summary>
     public static IReadOnlyList<RetentionRule> RetentionRules(this VolumeRecord volume, ClusterState state) =>
-    [
-        .. volume.SnapshotSchedule?.Rules() ?? [],
-        .. state.Schedules.Where(one => one.Snapshots is not null && one.AppliesTo(volume))
-            .SelectMany(one => one.Snapshots!.Rules(one.Name)),
-    ];
+        [.. volume.SchedulesIn(state).SelectMany(one => one.Snapshots?.Rules(one.Name) ?? [])];
 
-    /// <summary>The volume once for each backup schedule, with that schedule and its history.</summary>
-    public static IReadOnlyList<VolumeRecord> ByBackupSchedule(
+    public static IReadOnlyList<ScheduledBackup> ScheduledBackups(
         this VolumeRecord volume, ClusterState state) =>
     [
-        .. volume.BackupSchedule is null ? [] : (VolumeRecord[])[volume],
-        .. state.Schedules.Where(one => one.Backups is not null && one.AppliesTo(volume))
-            .Select(one => volume with
-            {
-                BackupSchedule = one.Backups, Backups = volume.NamedBackups?.GetValueOrDefault(one.Name),
-            }),
+        .. from one in volume.SchedulesIn(state)
+           where one.Backups is not null
+           select new ScheduledBackup(volume, one.Backups!),
     ];
 }

@@ -77,9 +77,15 @@ internal sealed record BackupScheduleRecord
     public Period? Every { get; init; }
 
     /// <summary>
-    /// The time of day, in minutes after midnight UTC; of an hourly one only the minutes count.
+    /// The time of day, in minutes after midnight; of an hourly one only the minutes count.
     /// </summary>
     public required int MinuteOfDay { get; init; }
+
+    /// <summary>The IANA name of that time's zone; null for UTC.</summary>
+    public string? TimeZone { get; init; }
+
+    /// <summary>The limit on the traffic with the repository; null for none.</summary>
+    public long? BytesPerSecond { get; init; }
 
     /// <summary>The node that runs it.</summary>
     public required uint Node { get; init; }
@@ -112,6 +118,10 @@ internal sealed record BackupResultRecord(long AtMs, string Repository)
 
     /// <summary>Why it failed; null on success.</summary>
     public string? Problem { get; init; }
+
+    /// <summary>Whether an operator has ended it, so that it is not tried again before its time.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsCancelled { get; init; }
 
     /// <summary>The data that the backup holds; null if unknown.</summary>
     public long? DataBytes { get; init; }

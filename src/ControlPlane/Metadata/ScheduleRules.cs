@@ -57,6 +57,7 @@ internal static class ScheduleRules
     /// <summary>Why a backup schedule is invalid; null if it is valid or absent.</summary>
     public static string? ProblemOf(BackupScheduleRecord? schedule) => schedule is null ? null
         : ProblemOfRepository(schedule.Repository) ?? ProblemOf(schedule.Keep) ??
+        ProblemOfZone(schedule.TimeZone) ?? StandbyRules.ProblemOfBandwidth(schedule.BytesPerSecond ?? 0) ??
         (schedule.MinuteOfDay is >= 0 and < DayMinutes && IsTime(schedule.SinceMs) &&
             Enum.IsDefined(schedule.Period)
             ? null : "the time of day is out of range: use 00:00 to 23:59") ??
@@ -78,29 +79,6 @@ internal static class ScheduleRules
     /// <param name="nowMs">Unix time in milliseconds.</param>
     public static BackupResultRecord? Believed(BackupResultRecord? result, long nowMs) =>
         result is null || WrongClock.IsAhead(result.AtMs, nowMs) ? null : result;
-
-    /// <summary>The newest backup that is known to be in the repository of a volume's schedule.</summary>
-    public static BackupResultRecord? LastGoodOf(VolumeRecord volume) => volume.Backups?.UnlessLost(
-        InItsRepository(volume, volume.Backups.LastGood) ??
-        (volume.Backups.LastRun is { Problem: null } run ? InItsRepository(volume, run) : null));
-
-    /// <summary>The last failure in the repository of a volume's schedule, until a backup succeeds.</summary>
-    public static BackupResultRecord? LastFailureOf(VolumeRecord volume) =>
-        InItsRepository(volume, volume.Backups?.LastFailure) ??
-        (volume.Backups?.LastRun is { Problem: not null } run ? run : null);
-
-    /// <summary>The last trial restore from the repository of a volume's schedule.</summary>
-    public static BackupResultRecord? LastTrialOf(VolumeRecord volume) =>
-        InItsRepository(volume, volume.Backups?.LastTrial);
-
-    /// <summary>
-    /// Whether a volume has a backup schedule, but no recent good backup. A schedule that was set in the
-    /// future is not excused until then.
-    /// </summary>
-    /// <param name="nowMs">Unix time in milliseconds.</param>
-    public static bool IsOverdue(VolumeRecord volume, long nowMs) => volume.BackupSchedule is { } schedule &&
-        Math.Abs(nowMs - (Believed(LastGoodOf(volume), nowMs)?.AtMs ?? schedule.SinceMs)) >
-            OverdueMs(schedule.Period);
 
     /// <summary>
     /// The age beyond which a backup is overdue: its period, and some hours to make the next.
@@ -166,12 +144,15 @@ internal static class ScheduleRules
     /// <summary>Whether a repository is in an S3 store, not a directory.</summary>
     public static bool IsS3(string repository) => repository.StartsWith("s3://", StringComparison.Ordinal);
 
-    private static BackupResultRecord? InItsRepository(VolumeRecord volume, BackupResultRecord? result) =>
-        result?.Repository == volume.BackupSchedule?.Repository ? result : null;
-
     private static string? ProblemOfRepository(string? repository) =>
         IsText(repository) && (IsS3(repository!) || ClusterRules.IsPath(repository)) ? null
             : $"'{repository}' is not a repository: use an absolute path or s3://BUCKET/PREFIX";
+
+    // Which zones exist differs between hosts, and all voters must judge a command alike.
+    private static string? ProblemOfZone(string? zone) =>
+        zone is null ||
+        (IsText(zone) && zone.All(one => char.IsAsciiLetterOrDigit(one) || "/_+-".Contains(one)))
+            ? null : $"'{zone}' is not a time zone: use a name such as Europe/Berlin";
 
     private static string? ProblemOf(BackupRetention? keep)
     {

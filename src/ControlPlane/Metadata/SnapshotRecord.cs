@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Ublk.Common;
 
 namespace Ublk.ControlPlane.Metadata;
 
@@ -88,7 +89,7 @@ internal readonly record struct SnapshotKey(string Volume, string Snapshot);
 /// volume gets no frontend and is not cut.
 /// </summary>
 /// <param name="Id">Tells this restore from later ones.</param>
-/// <param name="Title">The snapshot as VOLUME@NAME.</param>
+/// <param name="Title">The snapshot as VOLUME@NAME, or the backup.</param>
 internal sealed record RestoreRecord(string Id, SnapshotKey Source, string Title)
 {
     public const string Cancelled = JobRecord.Cancelled + " by an operator";
@@ -108,6 +109,26 @@ internal sealed record RestoreRecord(string Id, SnapshotKey Source, string Title
 
     /// <summary>Why it cannot be finished; null while it can.</summary>
     public string? Problem { get; init; }
+
+    /// <summary>
+    /// Whether a client writes a backup's bytes. Its source then is no snapshot, and it has a problem from
+    /// the start, because the cluster cannot finish it.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsOfBackup { get; init; }
+
+    /// <summary>Its source in messages.</summary>
+    [JsonIgnore]
+    public string What => $"{(IsOfBackup ? "backup" : "snapshot")} {Title}";
+
+    public static RestoreRecord OfBackup(VolumeRecord volume, string backup)
+    {
+        string id = HexIds.NextText();
+        return new(id, new(volume.Id, id), backup)
+        {
+            IsOfBackup = true, Problem = "'backup recover --in-place' is still running, or was interrupted",
+        };
+    }
 }
 
 /// <param name="Volume">The ID of its volume.</param>

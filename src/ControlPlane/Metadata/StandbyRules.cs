@@ -153,10 +153,13 @@ internal static class StandbyRules
         { EverySeconds: < 1 or > MostSeconds } => "every: use 1 s to 7 days",
         { Keep: < 1 or > MostKept } => $"keep: use 1 to {MostKept}",
         { KeepHourly: < 0 or > MostKept } => $"keep-hourly: use 0 to {MostKept}",
-        { BytesPerSecond: not 0 and < LeastBytesPerSecond } =>
-            $"limit-bandwidth: use at least {Sizes.Format(LeastBytesPerSecond)}, or none",
-        _ => null,
+        _ => ProblemOfBandwidth(policy.BytesPerSecond),
     };
+
+    /// <param name="bytesPerSecond">0 for no limit.</param>
+    public static string? ProblemOfBandwidth(long bytesPerSecond) =>
+        bytesPerSecond is 0 or >= LeastBytesPerSecond ? null
+            : $"limit-bandwidth: use at least {Sizes.Format(LeastBytesPerSecond)}, or none";
 
     /// <summary>Whether that trouble is recorded already, in either form.</summary>
     public static bool Has(this StandbyRecord standby, StandbyTrouble trouble) =>

@@ -243,7 +243,7 @@ internal sealed record VolumeRecord
         (null, _) => ScheduleRules.StillFilling(this),
         ({ Problem: null }, _) => $"volume {Name} is getting the contents of snapshot {Restore.Title}; " +
             "wait for that job, see 'qublk status'",
-        _ => $"volume {Name} has only a part of snapshot {Restore.Title}; see 'qublk volume explain {Name}'",
+        _ => $"volume {Name} has only a part of {Restore.What}; see 'qublk volume explain {Name}'",
     };
 
     [JsonIgnore]

@@ -142,7 +142,7 @@ internal sealed class Prechecks(PeerDrillRequest request, PrecheckFacts facts)
                 ? "another drill runs, or has left its volume: see 'qublk drill status', then " +
                 "'qublk drill clean'"
                 : $"drills need the name {DrillVolume.Name}, which a volume of yours has"),
-            .. facts.View.Jobs.Where(job => job.Stage == JobStage.Running)
+            .. facts.View.Jobs.Where(job => job.IsInTheWay())
                 .Select(job => $"wait for job {job.Id} ({job.Title})"),
         ]);
         yield return Check("healthy", "no volume is degraded, resyncing or changing",

@@ -26,8 +26,8 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
     /// <summary>Completes at the next change.</summary>
     public Task Changed => Volatile.Read(ref _changed).Task;
 
-    /// <summary>Whether this node has to carry out a job now.</summary>
-    public bool IsDueHere(JobRecord job) => job.IsRunning && cluster.Metadata.IsLeader;
+    /// <summary>Whether this node's planner has to carry out a job now.</summary>
+    public bool IsDueHere(JobRecord job) => job.IsRunning && !job.IsOfBackups && cluster.Metadata.IsLeader;
 
     /// <summary>Accepts a job. Repeating the request for a running job returns that job.</summary>
     public async Task<JobView> BeginAsync(JobRecord job, CancellationToken cancellationToken)
@@ -95,7 +95,7 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
                 },
                 Step = !job.IsRunning ? job.Result ?? "" : now?.Step ??
                     (cluster.Metadata.Leader is null ? "waiting for a metadata leader" : null) ??
-                    before?.Step ?? "starting",
+                    before?.Step ?? (job.IsOfBackups ? $"waiting for node {job.Subject}" : "starting"),
                 Progress = ProgressOf(job, now),
                 ExitCode = job.IsRunning ? 0 : job.ExitCode,
                 Version = before?.Version ?? 0,
@@ -149,10 +149,10 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
         JobRecord job, CancellationToken cancellationToken)
     {
         string? leader = cluster.Metadata.Leader;
+        bool IsWorker(NodeRecord node) => job.BackupNode is { } own ? node.Id == own : node.Address == leader;
         return !job.IsRunning || IsDueHere(job) ? cluster.Node.Work.Jobs
             : (await cluster.ObserveAsync(
-            cluster.Metadata.State, leader, node => node.Address == leader, QueryTimeout.Short,
-            cancellationToken)).Jobs;
+                cluster.Metadata.State, leader, IsWorker, QueryTimeout.Short, cancellationToken)).Jobs;
     }
 
     private void Announce()
@@ -162,9 +162,10 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
             JobRecord[] jobs = [.. All];
             foreach (JobRecord job in jobs)
             {
-                // Every node sees a recorded job; the one that carries it out keeps its events.
+                // Every node sees a recorded job; the one that carries it out keeps its events. Backups have
+                // events of their own.
                 bool isKept = cluster.Metadata.IsLeader;
-                if (!_announced.ContainsKey(job.Id))
+                if (!_announced.ContainsKey(job.Id) && !job.IsOfBackups)
                 {
                     events.Add(EventKinds.JobBegan, job.Subject, $"job {job.Id}: {job.Title}", isKept);
                 }
@@ -172,9 +173,12 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
                 if (!job.IsRunning && _announced.GetValueOrDefault(job.Id, true))
                 {
                     _lastEnded = [.. _lastEnded.Append(job).TakeLast(ClusterRules.KeptJobs)];
-                    events.Add(
-                        job.ExitCode == 0 ? EventKinds.JobDone : EventKinds.JobFailed, job.Subject,
-                        $"job {job.Id}: {job.Title}: {job.Result}", isKept);
+                    if (!job.IsOfBackups)
+                    {
+                        events.Add(
+                            job.ExitCode == 0 ? EventKinds.JobDone : EventKinds.JobFailed, job.Subject,
+                            $"job {job.Id}: {job.Title}: {job.Result}", isKept);
+                    }
                 }
             }
 

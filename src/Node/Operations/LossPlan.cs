@@ -96,7 +96,8 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
             {
                 Restore = restore with
                 {
-                    Id = HexIds.NextText(), Problem = isReadable ? null : "no node that answers has a copy",
+                    Id = HexIds.NextText(),
+                    Problem = isReadable ? null : restore.Problem ?? "no node that answers has a copy",
                 },
             };
         }
@@ -110,7 +111,7 @@ internal sealed record LossPlan(VolumeRecord Volume, IReadOnlyList<ReplicaRecord
     private LossPlan Adding(string clause) =>
         this with { View = View with { Text = $"{View.Text}; {clause}" } };
 
-    private static string SourceOf(RestoreSpan span) => span.Filling ?? $"snapshot {span.Restore!.Title}";
+    private static string SourceOf(RestoreSpan span) => span.Filling ?? span.Restore!.What;
 
     private static ReplicaRecord KeptOn(ObservedCluster observed, VolumeRecord volume, string node)
     {

@@ -406,7 +406,7 @@ internal sealed class ObservedCluster
     public VolumeFacts FactsOf(VolumeRecord volume, VolumeView view) => new()
     {
         Record = volume,
-        NamedBackups = [.. volume.ByBackupSchedule(State).Where(one => one.BackupSchedule!.Name is not null)],
+        Backups = volume.ScheduledBackups(State),
         RestoreGroup = volume.Restore is { } restore ? new(State, volume, restore) : null,
         Service = State.ServiceOf(volume.Name) is { } service ? ViewOf(service) : null,
         MetadataAnswer = _known.Leader is not null,

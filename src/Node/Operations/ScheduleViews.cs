@@ -23,7 +23,7 @@ internal static class ScheduleViews
                     : OutcomeOf(volume.NamedBackups?.GetValueOrDefault(one.Name)?.LastRun, isTrial: false),
             }).ToArray() is [_, ..] named ? named : null,
             BackupSchedule = volume.BackupSchedule is { } backups ? SettingsOf(backups, state) : null,
-            ScheduledBackups = volume.ByBackupSchedule(state) is [_, ..] each
+            ScheduledBackups = volume.ScheduledBackups(state) is [_, ..] each
                 ? [.. each.Select(one => BackupResultsOf(one, now))] : null,
             LastBackup = OutcomeOf(volume.Backups?.UnlessLost(volume.Backups.LastGood), isTrial: false),
             LastBackupFailure = OutcomeOf(volume.Backups?.LastFailure, isTrial: false),
@@ -50,7 +50,7 @@ internal static class ScheduleViews
             Restore = volume.Restore is not { } restore ? null : new RestoreView(
                 restore.Title,
                 state.Jobs.LastOrDefault(job => job.Steps.Contains(new(JobStepKind.Restore, volume.Id)))?.Id,
-                restore.Undo, restore.Problem),
+                restore.Undo, restore.Problem) { IsOfBackup = restore.IsOfBackup ? true : null },
             Snapshots = all.Length == 0 ? null : new SnapshotSummary(
                 all.Length, all.Count(one => !one.IsSafe(state, volume, observed.ReachesDiskOf)) - lost,
                 lost, all[^1].TakenAt,
@@ -69,13 +69,13 @@ internal static class ScheduleViews
         Backups = schedule.Backups is { } backups ? SettingsOf(backups, state) : null,
     };
 
-    private static ScheduledBackupsView BackupResultsOf(VolumeRecord volume, DateTimeOffset now) =>
-        new(volume.BackupSchedule!.Repository, ScheduleRules.IsOverdue(volume, now.ToUnixTimeMilliseconds()))
+    private static ScheduledBackupsView BackupResultsOf(ScheduledBackup one, DateTimeOffset now) =>
+        new(one.Schedule.Repository, one.IsOverdue(now.ToUnixTimeMilliseconds()))
         {
-            Schedule = volume.BackupSchedule.Name,
-            LastBackup = OutcomeOf(ScheduleRules.LastGoodOf(volume), isTrial: false),
-            LastFailure = OutcomeOf(ScheduleRules.LastFailureOf(volume), isTrial: false),
-            LastTrialRestore = OutcomeOf(ScheduleRules.LastTrialOf(volume), isTrial: true),
+            Schedule = one.Schedule.Name,
+            LastBackup = OutcomeOf(one.LastGood, isTrial: false),
+            LastFailure = OutcomeOf(one.LastFailure, isTrial: false),
+            LastTrialRestore = OutcomeOf(one.LastTrial, isTrial: true),
         };
 
     private static int? Given(int? count) => count > 0 ? count : null;
@@ -95,6 +95,8 @@ internal static class ScheduleViews
             Node = ScheduleRules.NodeNameOf(schedule, state),
             IsStranded = ScheduleRules.IsStranded(schedule, state) ? true : null,
             Every = schedule.Every,
+            TimeZone = schedule.TimeZone,
+            LimitBytesPerSecond = schedule.BytesPerSecond,
             KeepHourly = Given(schedule.Keep?.Hourly),
             KeepYearly = Given(schedule.Keep?.Yearly),
             KeepLast = schedule.Keep?.Last ?? 0,

@@ -10,6 +10,9 @@ internal sealed class NodeWork
 
     public IReadOnlyList<JobProgressReport> Jobs { get; set; } = [];
 
+    /// <summary>The job of its backup scheduler; null for none.</summary>
+    public JobProgressReport? Backup { get; set; }
+
     public IReadOnlyList<ControlNote> Notes { get; set; } = [];
 
     /// <summary>Null for none.</summary>
@@ -22,6 +25,7 @@ internal sealed class NodeWork
 
     public NodeReport AddTo(NodeReport report) => report with
     {
-        Jobs = Jobs, Holds = _holds, Control = [.. report.Control ?? [], .. Notes], Services = Services,
+        Jobs = Backup is { } backup ? [.. Jobs, backup] : Jobs, Holds = _holds,
+        Control = [.. report.Control ?? [], .. Notes], Services = Services,
     };
 }

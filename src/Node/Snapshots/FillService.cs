@@ -65,7 +65,7 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
             var view = new FillView(
                 record.Id, _cluster.Node.Identity.Name, record.Configuration.SizeBytes, record.BlockBytes);
             IServedVolume served = _cluster.Node.Served(volume, record.Id);
-            _fillings[record.Id] = new Filling(served, view, new SpaceGrants(_cluster, served, record));
+            _fillings[record.Id] = new Filling(served, record, new SpaceGrants(_cluster, served, record));
             return view;
         });
 
@@ -74,14 +74,7 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         CancellationToken cancellationToken)
     {
         Filling filling = Find(volume, fill);
-        (long size, int block) = (filling.View.SizeBytes, filling.View.BlockBytes);
-        if ((offsetBytes | (long)bytes.Length) % block != 0 || offsetBytes > size - bytes.Length)
-        {
-            throw new CommandException(ExitCode.Usage,
-                $"{bytes.Length} bytes at {offsetBytes} are not whole blocks of {block} bytes within the " +
-                $"{size} bytes of volume {volume}");
-        }
-
+        RestoreRequests.RequireBlocks(filling.Record, offsetBytes, bytes.Length);
         filling.BeginWrite();
         try
         {
@@ -145,7 +138,8 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
     }
 
     // Null if no replica can be cut. That only costs a restored volume a larger first backup.
-    private async Task<string?> MarkOfAsync(IServedVolume served, VolumeRecord volume, CancellationToken ended)
+    private async Task<string?> MarkOfAsync(
+        IServedVolume served, VolumeRecord volume, CancellationToken ended)
     {
         try
         {
@@ -211,7 +205,7 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
         $"node {_cluster.Node.Identity.Name} is not filling volume {volume}: its daemon has restarted, or " +
         "the filling was begun elsewhere or has ended");
 
-    private sealed class Filling(IServedVolume volume, FillView view, SpaceGrants space)
+    private sealed class Filling(IServedVolume volume, VolumeRecord record, SpaceGrants space)
     {
         private readonly Lock _lock = new();
         private int _writes;
@@ -220,7 +214,7 @@ internal sealed class FillService(ClusterOperations operations, TimeProvider tim
 
         public IServedVolume Volume => volume;
 
-        public FillView View => view;
+        public VolumeRecord Record => record;
 
         public SpaceGrants Space => space;
 

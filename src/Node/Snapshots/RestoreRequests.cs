@@ -58,6 +58,18 @@ internal static class RestoreRequests
         }
     }
 
+    /// <summary>Refuses a client's write that is not whole blocks of a volume.</summary>
+    public static void RequireBlocks(VolumeRecord volume, long offsetBytes, int lengthBytes)
+    {
+        (long size, int block) = (volume.Configuration.SizeBytes, volume.BlockBytes);
+        if ((offsetBytes | (long)lengthBytes) % block != 0 || offsetBytes > size - lengthBytes)
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"{lengthBytes} bytes at {offsetBytes} are not whole blocks of {block} bytes within the " +
+                $"{size} bytes of volume {volume.Name}");
+        }
+    }
+
     public static CommandException NoSpace(string problem) =>
         new(ExitCode.Failure, problem) { Reason = Reasons.NoSpace };
 

@@ -1,16 +1,13 @@
-using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Operations;
-using Ublk.Node.Volumes;
 
 namespace Ublk.Node.Snapshots;
 
 /// <summary>Checks a rollback, takes the snapshot that undoes it, and begins its job.</summary>
-internal sealed class RollbackService(
-    ClusterOperations operations, SnapshotService snapshots, TimeProvider time)
+internal sealed class RollbackService(ClusterOperations operations, RestoreStart start, TimeProvider time)
 {
     private readonly ClusterAccess _cluster = operations.Cluster;
 
@@ -34,12 +31,7 @@ internal sealed class RollbackService(
             parts = [.. parts.Select(part => part with { Restore = part.Restore with { Group = group } })];
         }
 
-        if (ClusterMachine.Apply(_cluster.Metadata.State, new BeginRollback(parts)).Answer
-            is { Status: not CommandStatus.Done } refusal)
-        {
-            throw AttachmentRules.Refusal(refusal);
-        }
-
+        start.RequirePossible(parts);
         if (await ShortageAsync(due, keepsPresent: !request.SkipsUndo) is { } shortage)
         {
             bool fitsWithout = !request.SkipsUndo && await ShortageAsync(due, keepsPresent: false) is null;
@@ -49,18 +41,8 @@ internal sealed class RollbackService(
 
         // Scheduled snapshots make way for the undo snapshot, unless they are being read.
         await using var held = await HeldCopies.OpenAsync(_cluster, targets, time, cancellationToken);
-
-        // While one writer lasts, its epoch proves that no user has written since the undo snapshot.
-        await using var writers = new WriterLeases(_cluster, "a rollback");
-        Array.ForEach(targets, one => writers.Of(one.Volume));
-
-        // A volume that is half rolled back keeps the snapshot of its first rollback.
-        string[] whole =
-            [.. targets.Select(one => one.Volume).Where(one => one.IsComplete).Select(one => one.Name)];
-        IReadOnlyList<SnapshotView> undo =
-            request.SkipsUndo || whole.Length == 0 ? [] : await KeepPresentAsync(whole, cancellationToken);
-        await BeginAsync(parts, undo);
-        await UndoExpiry.BeginAsync(_cluster, undo).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await start.BeginAsync(
+            parts, [.. targets.Select(one => one.Volume)], request.SkipsUndo, cancellationToken);
         return await BeginJobAsync(JobRecord.Restore([.. targets.Select(Asked)]));
 
         // The job is for this rollback, even if another has replaced it already.
@@ -81,47 +63,10 @@ internal sealed class RollbackService(
             earlier is null ? job : job with { Title = $"{job.Title}, after job {earlier.Id}" }, default);
     }
 
-    private async Task BeginAsync(Rollback[] parts, IReadOnlyList<SnapshotView> undo)
-    {
-        Rollback WithUndo(Rollback part) => undo.FirstOrDefault(
-            one => $"{SnapshotRules.Mark(one.Mark).Volume}" == part.Restore.Source.Volume) is { } kept
-            ? new(part.Restore with { Undo = kept.Name }, SnapshotRules.Mark(kept.Mark).Epoch) : part;
-
-        // After another rollback, the undo snapshot may be the only one with the former contents.
-        bool IsOnlyRollback(Rollback part) =>
-            _cluster.Metadata.State.VolumeWithId(part.Restore.Source.Volume) is { Restore: null } now &&
-            now.Restored?.Any(span => span.Epoch >= part.Restore.FirstEpoch) != true;
-
-        try
-        {
-            _ = await _cluster.ExecuteAsync(new BeginRollback([.. parts.Select(WithUndo)]), default);
-        }
-        catch (CommandException) when (Array.TrueForAll(parts, IsOnlyRollback))
-        {
-            await Task.WhenAll(undo
-                .Where(one => _cluster.Metadata.State.Volume(one.Volume)?.Snapshot(one.Name)?.TakenAt ==
-                    one.TakenAt)
-                .Select(one => snapshots.DeleteSnapshotAsync(one.Volume, one.Name, default)))
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            throw;
-        }
-    }
-
-    private async Task<Rollback> PlanAsync(
-        FoundSnapshot source, RollbackRequest request, CancellationToken cancellationToken)
+    private Task<Rollback> PlanAsync(FoundSnapshot source, RollbackRequest request, CancellationToken ended)
     {
         source.RequireSound();
-        VolumeRecord volume = source.Volume;
-        bool isDamaged = volume.ImageDamage().Any() ||
-            (await _cluster.ChangedVolumeAsync(volume.Name, cancellationToken)).Replicas
-                .Any(replica => replica.Damage is not null);
-        RestoreRecord restore = source.NewRestore() with
-        {
-            IsFull = request.IsFull == true || isDamaged,
-            FirstEpoch = volume.Restore is { } begun ? begun.FirstEpoch
-                : volume.Attachment?.Epoch ?? volume.Epoch + 1,
-        };
-        return new Rollback(restore, UndoEpoch: null);
+        return start.PlanAsync(source.Volume, source.NewRestore(), request.IsFull == true, ended);
     }
 
     private async Task<string?> ShortageAsync(FoundSnapshot[] sources, bool keepsPresent)
@@ -139,23 +84,5 @@ internal sealed class RollbackService(
         return sources.Zip(volumes, (one, replicas) =>
                 SpaceAdmission.ProblemOf(replicas, one.Volume.Configuration.Group.WriteQuorum, all))
             .FirstOrDefault(problem => problem is not null);
-    }
-
-    private async Task<IReadOnlyList<SnapshotView>> KeepPresentAsync(
-        string[] volumes, CancellationToken cancellationToken)
-    {
-        string name = SnapshotRecord.FreeName("undo", time.GetUtcNow(), candidate => volumes.Any(
-            volume => _cluster.Metadata.State.Volume(volume)?.Snapshot(candidate) is not null));
-        try
-        {
-            return await snapshots.CreateUnusedAsync(
-                new() { Volumes = volumes, Name = name }, cancellationToken);
-        }
-        catch (CommandException failure) when (failure.Code != ExitCode.NotFound)
-        {
-            throw new CommandException(failure.Code,
-                "nothing was rolled back, because the present contents cannot be kept: " +
-                $"{failure.Message}. To roll back without keeping them, add --no-undo");
-        }
     }
 }

@@ -31,7 +31,7 @@ internal static class SnapshotPlans
             volume.Restored?.LastOrDefault(span => span.Epoch >= own.FirstEpoch)?.Restore ?? own;
         if (last.Source != own.Source)
         {
-            return new End($"a rollback to snapshot {last.Title} has taken this one's place", ExitCode.Busy);
+            return new End($"a rollback to {last.What} has taken this one's place", ExitCode.Busy);
         }
 
         if (volume.Restore is not { } restore)

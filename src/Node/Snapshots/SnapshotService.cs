@@ -52,11 +52,13 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
         SnapshotRequest request, CancellationToken cancellationToken) =>
         CreateAsync(request, isScheduled: false, cancellationToken, needsQuorum: true);
 
-    /// <summary>Takes a snapshot that expires, and that gives way when its node's room is used up.</summary>
+    /// <summary>Takes snapshots that expire, and that give way when their node's room is used up.</summary>
+    /// <param name="snapshots">By their volumes; all have one name.</param>
     public Task CreateScheduledAsync(
-        string volume, ScheduledSnapshot snapshot, CancellationToken cancellationToken) => CreateAsync(
-        new SnapshotRequest { Volumes = [volume], Name = snapshot.Name }, isScheduled: true,
-        cancellationToken, rules: snapshot.Rules);
+        IReadOnlyDictionary<string, ScheduledSnapshot> snapshots, CancellationToken cancellationToken) =>
+        CreateAsync(
+            new SnapshotRequest { Volumes = [.. snapshots.Keys], Name = snapshots.Values.First().Name },
+            isScheduled: true, cancellationToken, scheduled: snapshots);
 
     public async Task<IReadOnlyList<ScheduledSnapshot>> ScheduledAsync(
         string volume, CancellationToken cancellationToken)
@@ -204,8 +206,8 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
 
     private async Task<IReadOnlyList<SnapshotView>> CreateAsync(
         SnapshotRequest request, bool isScheduled, CancellationToken cancellationToken,
-        bool mustBeUnused = false, bool isOfStandby = false, IReadOnlyList<RetentionRule>? rules = null,
-        bool needsQuorum = false)
+        bool mustBeUnused = false, bool isOfStandby = false,
+        IReadOnlyDictionary<string, ScheduledSnapshot>? scheduled = null, bool needsQuorum = false)
     {
         var planner = new SnapshotPlanner(cluster, request, isKept: true, time) { IsOfStandby = isOfStandby };
         SnapshotCoordinator cut = await planner.CutAsync(cancellationToken);
@@ -226,10 +228,13 @@ internal sealed class SnapshotService(ClusterAccess cluster, TimeProvider time)
             warnings = await ReportDamageAsync(cut);
         }
 
-        NewSnapshot[] made = [.. kept.Select(copies => new NewSnapshot(
+        NewSnapshot[] made = [.. kept.Zip(cut.Members, (copies, member) => new NewSnapshot(
             copies[0].Stored.Record.Replica.Volume,
             copies[0].Stored.Record.ToSnapshot(
-                copies[0].Stored.Snapshot, [.. copies.Select(one => one.Place)]) with { Rules = rules }))];
+                copies[0].Stored.Snapshot, [.. copies.Select(one => one.Place)]) with
+            {
+                Rules = scheduled?[member.Volume.Name].Rules,
+            }))];
 
         // Without a metadata leader, the nodes that have the copies record them later.
         bool mayBeRecorded = cluster.Metadata.Leader is not null;

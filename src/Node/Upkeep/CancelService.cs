@@ -48,6 +48,7 @@ internal sealed class CancelService(ClusterAccess cluster, JobRegistry jobs)
         JobKind.DiskDrain => "what has moved stays so, and the disk takes replicas again",
         JobKind.Maintenance => $"node {job.Subject} may still be in use; to end its maintenance: " +
             $"qublk node maintain {job.Subject} --end",
+        _ when job.IsOfBackups => "the schedule runs again at its next time, and reuses what is stored",
         _ when job.IsUnasked => "the cluster begins it again later if the volume's settings still ask for it",
         _ => RestoresOf(job, state).FirstOrDefault()?.Remains() ?? "what has taken effect stays so",
     };

@@ -124,18 +124,6 @@ public sealed class RecoveryTests
         await using TestCluster old = await TestCluster.StartAsync(), fresh = await TestCluster.StartAsync();
         await old.GuardAsync(() => fresh.GuardAsync(async () =>
         {
-            static async Task<TestProcess> DatabaseAsync(TestNode node, string mode)
-            {
-                await Task.WhenAll(
-                    s_group.Select(name => node.DoAsync("volume", "attach", name, "--nbd", "--wait")));
-                return new TestProcess(
-                    $"{Checkout.Root}/tests/Cluster/Backups/two-volumes.sh", mode, node.SocketOf("db"),
-                    node.SocketOf("log"))
-                {
-                    SharesError = mode == "load",
-                };
-            }
-
             string repository = $"{Path.GetDirectoryName(old.Alpha.Log)}/backups";
             await Task.WhenAll(
                 s_group.Select(name => old.Alpha.DoAsync("volume", "create", name, "--size", "512M")));
@@ -154,9 +142,21 @@ public sealed class RecoveryTests
             }
 
             await fresh.Alpha.DoAsync("backup", "recover", repository, "--yes");
-            Assert.Equal("consistent",
-                (await (await DatabaseAsync(fresh.Alpha, "check")).RunAsync()).Done().Output.Trim());
+            Outcome check = await (await DatabaseAsync(fresh.Alpha, "count")).RunAsync();
+            Assert.InRange(long.Parse(check.Done().Output), 600, long.MaxValue);
         }));
+    }
+
+    /// <summary>Attaches db and log, and returns how to run PostgreSQL on them.</summary>
+    internal static async Task<TestProcess> DatabaseAsync(TestNode node, string mode)
+    {
+        await Task.WhenAll(s_group.Select(name => node.DoAsync("volume", "attach", name, "--nbd", "--wait")));
+        return new TestProcess(
+            $"{Checkout.Root}/tests/Cluster/Backups/two-volumes.sh", mode, node.SocketOf("db"),
+            node.SocketOf("log"))
+        {
+            SharesError = mode == "load",
+        };
     }
 
     // A counter goes to db and then to log, while their schedule makes its first backup. Returns web's bytes.

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # PostgreSQL with its data on one NBD export and its WAL on another.
 #
-# Usage: two-volumes.sh load|check DATA-SOCKET WAL-SOCKET
+# Usage: two-volumes.sh load|count DATA-SOCKET WAL-SOCKET
 # "load" creates the database and runs pgbench until standard input ends. It answers each line of input once
-# 200 more transactions are committed. "check" starts the database, and compares pgbench's balances.
+# 200 more transactions are committed. "count" starts the database, and prints the number of its transactions
+# if pgbench's balances agree.
 set -euo pipefail
 
 place=$(mktemp -d)
@@ -32,7 +33,7 @@ attach() {
         sleep 0.05
     done
     loop=$(losetup --find --show --sector-size 4096 "$1.fuse/nbd")
-    [[ $mode == check ]] || mkfs.ext4 -q "$loop"
+    [[ $mode == count ]] || mkfs.ext4 -q "$loop"
     mount "$loop" "$1"
     losetup --detach "$loop" # It ends with the mount.
     chown postgres "$1"
@@ -41,7 +42,7 @@ attach() {
 mode=$1
 attach data "$2"
 attach wal "$3"
-[[ $mode == check ]] || as_postgres initdb -D data/db -X "$place/wal/wal" --data-checksums --locale C >>log 2>&1
+[[ $mode == count ]] || as_postgres initdb -D data/db -X "$place/wal/wal" --data-checksums --locale C >>log 2>&1
 ln -sfn "$place/wal/wal" data/db/pg_wal
 rm -f data/db/postmaster.pid data/db/.s.PGSQL.*
 
@@ -49,10 +50,10 @@ rm -f data/db/postmaster.pid data/db/.s.PGSQL.*
 as_postgres pg_ctl -D data/db -w start -o "-k $place/data/db -c listen_addresses= -c shared_buffers=1MB \
     -c max_wal_size=64MB -c min_wal_size=32MB -c backend_flush_after=8" >>log 2>&1
 
-if [[ $mode == check ]]; then
+if [[ $mode == count ]]; then
     grep -q 'redo done' log
-    sql "select case when count(*) >= 600 and sum(delta) = (select sum(abalance) from pgbench_accounts) and
-        sum(delta) = (select sum(bbalance) from pgbench_branches) then 'consistent' end from pgbench_history"
+    sql "select case when sum(delta) = (select sum(abalance) from pgbench_accounts) and
+        sum(delta) = (select sum(bbalance) from pgbench_branches) then count(*) end from pgbench_history"
     exit
 fi
 

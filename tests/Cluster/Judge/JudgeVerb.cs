@@ -35,6 +35,7 @@ internal sealed record JudgeVerb(
             step => RollBackAsync(step, "--no-undo")),
         new("snapshot delete", 1, 0, step => step.Snapshots is not [], DeleteSnapshotAsync),
         new("backup", 2, 0, step => step.IsKnown, BackUpAsync),
+        new("recover --in-place", 2, 6, step => step.IsKnown && step.Volume!.Backups is not [], PutBackAsync),
         new("scrub", 1, 0, step => step.IsServed, step => step.ChangeAsync("volume", "scrub", step.Name)),
         new("replace-replica", 4, 5, step => step.IsKept, step => step.ChangeAsync(
         [
@@ -160,10 +161,24 @@ internal sealed record JudgeVerb(
         return await step.ChangeAsync("volume", "unshare", step.Name, step.View!.Attachment!.Node);
     }
 
-    // A rollback that fails may still happen. The volume then has no load until the audit has found out.
-    private static async Task<bool> RollBackAsync(Step step, params string[] options)
+    private static Task<bool> RollBackAsync(Step step, params string[] options)
     {
-        (JudgedVolume volume, JudgedSnapshot target) = (step.Volume!, step.OneOf(step.Snapshots));
+        JudgedSnapshot target = step.OneOf(step.Snapshots);
+        return GoBackAsync(
+            step, target.Model,
+            ["snapshot", "rollback", target.Title, .. options, .. step.Timeout(seconds: 20)]);
+    }
+
+    private static Task<bool> PutBackAsync(Step step)
+    {
+        (string backup, VolumeModel model) = step.OneOf([.. step.Volume!.Backups]);
+        return GoBackAsync(step, model, ["backup", "recover", step.Cluster.Repository, backup, "--in-place"]);
+    }
+
+    // A command that fails may still happen. The volume then has no load until the audit has found out.
+    private static async Task<bool> GoBackAsync(Step step, VolumeModel target, string[] command)
+    {
+        JudgedVolume volume = step.Volume!;
         await volume.StopLoadAsync();
         if (step.IsServed && !await step.ChangeAsync("volume", "detach", step.Name))
         {
@@ -172,9 +187,8 @@ internal sealed record JudgeVerb(
         }
 
         Func<VolumeModel> present = volume.Model.BeginCut();
-        volume.Model.BeginRollback(target.Model);
-        Outcome outcome = await step.RunAsync(
-            ["snapshot", "rollback", target.Title, "--yes", .. options, .. step.Timeout(seconds: 20)]);
+        volume.Model.BeginRollback(target);
+        Outcome outcome = await step.RunAsync([.. command, "--yes"]);
         if (outcome.Code != 0)
         {
             return false;
@@ -182,7 +196,7 @@ internal sealed record JudgeVerb(
 
         string? undo = outcome.Output.Split()
             .LastOrDefault(word => word.Contains("@undo-", StringComparison.Ordinal))?.TrimEnd('.', ';');
-        bool hasUndo = undo is not null && undo != target.Title;
+        bool hasUndo = undo is not null && undo != command[2];
         if (hasUndo)
         {
             volume.Snapshots.Add(new(undo!, present()) { Copies = 1 });
@@ -191,7 +205,7 @@ internal sealed record JudgeVerb(
         volume.Model.EndRollback();
         _ = await AttachAsync(step);
         volume.StartLoad();
-        return hasUndo == (options is []);
+        return hasUndo != command.Contains("--no-undo");
     }
 
     private static async Task<bool> DeleteSnapshotAsync(Step step)
@@ -205,7 +219,8 @@ internal sealed record JudgeVerb(
 
     private static async Task<bool> BackUpAsync(Step step)
     {
-        (JudgedCluster cluster, Func<VolumeModel> cut) = (step.Cluster, step.Volume!.Model.BeginCut());
+        (JudgedCluster cluster, JudgedVolume volume) = (step.Cluster, step.Volume!);
+        Func<VolumeModel> cut = volume.Model.BeginCut();
         Outcome run =
             await step.RunAsync("backup", "run", cluster.Repository, step.Name, "--local", "--json");
         if (run.Code == 0)
@@ -216,6 +231,7 @@ internal sealed record JudgeVerb(
             cluster.Accuse($"Backup {name}", model.Check(await File.ReadAllBytesAsync(file)));
             cluster.Sources.Add(new("--from-backup", $"{cluster.Repository}:{name}", model));
             cluster.Sources.Add(new("--from-image", file, model));
+            volume.Backups.Add((name, model));
         }
 
         return run.Code == 0;

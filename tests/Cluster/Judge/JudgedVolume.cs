@@ -34,6 +34,11 @@ internal sealed class JudgedVolume(JudgedCluster cluster, string name, VolumeMod
     /// <summary>The snapshots that a command has confirmed.</summary>
     public List<JudgedSnapshot> Snapshots { get; } = [];
 
+    /// <summary>The backups that a command has confirmed.</summary>
+    public List<(string Name, VolumeModel Model)> Backups { get; } = [];
+
+    public string Repository => cluster.Repository;
+
     /// <summary>How many faults and commands may each have taken a copy of them in this round.</summary>
     public int CopyLosses { get; set; }
 

@@ -317,6 +317,8 @@ internal sealed class Repair(JudgedCluster cluster)
             { Sharing: { } two } => ["volume", "unshare", view.Name, two.Source.Node, "--force", "--yes"],
             _ when bad is { Decides: true } && lacksQuorum && !IsGone(bad.Node) =>
                 ["volume", "accept-loss", view.Name, "--yes", "--is-off", bad.Node, "--keep", .. others],
+            { Restore: { IsOfBackup: true } begun } =>
+                ["backup", "recover", volume.Repository, begun.Snapshot, "--in-place", "--yes"],
             { Restore: { Problem: not null } failed } =>
                 ["snapshot", "rollback", failed.Snapshot, "--no-undo", "--yes"],
             { Restore: not null } => null,

@@ -22,7 +22,7 @@ internal sealed class SoakEvents(AgingCluster sites, ScheduleAudit schedules)
     private static readonly string[] s_uses =
     [
         "attach", "takeover", "move", "share", "resize", "snapshot create", "rollback", "rollback --no-undo",
-        "snapshot delete", "backup", "scrub", "replace-replica",
+        "snapshot delete", "backup", "recover --in-place", "scrub", "replace-replica",
     ];
 
     // Those of qublk-drill-volume.service.

@@ -17,7 +17,7 @@ internal sealed class ContentsCheck(World world) : Check
     private readonly Dictionary<string, long> _writtenAtMs = new(StringComparer.Ordinal);
     private int _disturbances = world.Random.Next(8);
 
-    /// <summary>What the operators have sent to the volumes that they fill, by ID.</summary>
+    /// <summary>What the operators have sent to the volumes that they fill, by ID or by backup.</summary>
     public Dictionary<string, Contents> Sent { get; } = new(StringComparer.Ordinal);
 
     /// <summary>The restores that have ended well.</summary>
@@ -126,7 +126,10 @@ internal sealed class ContentsCheck(World world) : Check
         switch (command)
         {
             case EndRestore { Problem: null }:
-                Complete(cluster, now, _snapshots[old.Restore!.Source].Contents);
+                Complete(
+                    cluster, now,
+                    old.Restore!.IsOfBackup
+                        ? Sent[old.Restore.Title] : _snapshots[old.Restore.Source].Contents);
                 Restored.Add((world.NowMs, old.Restore.Title));
                 break;
             case EndFilling:

@@ -21,6 +21,7 @@ internal static class SnapshotVerbs
         new("read a group", 1, ReadGroupAsync),
         new("clone", 2, CloneAsync),
         new("import", 1, FillAsync),
+        new("restore in place", 2, RefillAsync),
     ];
 
     /// <summary>Gives the volumes a snapshot, and one of them later writes.</summary>
@@ -201,6 +202,43 @@ internal static class SnapshotVerbs
             one => one.AtMs >= beganMs && one.Title.EndsWith($"@{name}", StringComparison.Ordinal)))
         {
             step.World.Fail("not rolled back", $"the rollback of {step.Name} to {name} claims success");
+        }
+    }
+
+    // An operator whose restore fails gives it up, or has died.
+    private static async Task RefillAsync(Step step)
+    {
+        string[] volumes = [.. step.State.Volumes
+            .Where(one => one.Id == step.Volume.Id || step.Random.OneIn(3)).Select(one => one.Name)];
+        Block[] blocks = [.. Enumerable.Range(0, 3).Select(_ => new Block(step.World.NextStamp()))];
+        string backup = $"backup/{step.World.NextStamp()}";
+        step.World.Check<ContentsCheck>().Sent[backup] = Contents.Of(blocks);
+        await DetachAsync(step, volumes);
+        DataFaults.MaySpoil(step);
+        RefillView refill = await step.CallAsync(
+            RefillApi.BeginRefill, new([.. volumes.Select(name => new RefilledVolume(name, backup))]));
+        try
+        {
+            foreach (string name in volumes)
+            {
+                RangePage data = await step.CallAsync(RefillApi.RefillRanges.For(name, refill.Id), new());
+                byte[] bytes = BlockBytes.Encode(blocks);
+                Array.Resize(ref bytes, (int)Math.Max(bytes.Length, data.Ranges.TakeLast(2).Sum()));
+                _ = await step.CallAsync(RefillApi.RefillBytes.For(name, refill.Id, 0), bytes)
+                    .WaitAsync(TimeSpan.FromMinutes(1), step.World.Time);
+            }
+
+            _ = await step.CallAsync(RefillApi.EndRefill.For(refill.Id))
+                .WaitAsync(TimeSpan.FromMinutes(1), step.World.Time);
+        }
+        catch (Exception failure) when (failure is CommandException or TimeoutException)
+        {
+            if (!step.Random.OneIn(3))
+            {
+                _ = await step.CallAsync(RefillApi.AbandonRefill.For(refill.Id));
+            }
+
+            throw new CommandException(ExitCode.Failure, failure.Message);
         }
     }
 

@@ -58,6 +58,9 @@ public sealed class AdminErrorTests
         ["POST /v1/rollbacks"] = """{"snapshots":["web@n"],"skipsUndo":true}""",
         ["PUT /v1/snapshot-schedules/a"] = """{"volumes":["web"],"selector":"a=b","snapshots":{"daily":7}}""",
         ["PUT /v1/backup-schedules/a"] = """{"selector":"a","backups":{"repository":"/b","at":"02:30"}}""",
+        ["POST /v1/backup-runs"] = """{"schedule":"a"}""",
+        ["POST /v1/refills"] = """{"volumes":[{"volume":"web","backup":"b"}],"skipsUndo":true}""",
+        [$"POST /v1/volumes/web/refills/{Id}/ranges"] = """{"since":null,"fromBytes":0}""",
         ["POST /v1/readings"] = """{"volume":"web","snapshot":null,"freeze":true,"local":true,"node":"a"}""",
         ["POST /v1/group-readings"] = """{"volumes":["web"],"freeze":true,"local":true,"node":"a"}""",
         ["POST /v1/readings/r1/ranges"] = """{"since":null,"fromBytes":0}""",
@@ -98,7 +101,7 @@ public sealed class AdminErrorTests
     private static readonly string[] s_plain =
     [
         "POST /v1/nodes/a/cordon", "POST /v1/nodes/a/uncordon", "POST /v1/nodes/a/end-maintenance",
-        "POST /v1/readings/r1/renew", $"POST /v1/volumes/web/fills/{Id}/end",
+        "POST /v1/readings/r1/renew", $"POST /v1/volumes/web/fills/{Id}/end", $"POST /v1/refills/{Id}/end",
         "POST /v1/nodes/a/remove", "POST /v1/nodes/a/rotate", "POST /v1/volumes/web/scrub",
         "POST /v1/volumes/web/snapshots/a/keep",
         "POST /v1/balance", "POST /v1/drills/allow", "POST /v1/drills/clean", "POST /v1/volumes/web/reserve",

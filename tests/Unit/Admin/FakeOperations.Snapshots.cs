@@ -91,11 +91,25 @@ internal sealed partial class FakeOperations
         routes.Map(DataApi.ReadBytes, ReadAsync);
         routes.Map(DataApi.FillBytes, FillAsync);
         MapNamedSchedules(routes);
+        MapRefills(routes);
+    }
+
+    private void MapRefills(AdminRoutes routes)
+    {
+        routes.Map(RefillApi.BeginRefill,
+            (call, request) => DoAsync($"refill {Text(request)}", new RefillView(new('a', 32)), call));
+        routes.Map(RefillApi.RefillRanges,
+            (call, request) => DoAsync($"ranges {call.Volume} {call[FillId]}", Pages(request), call));
+        routes.Map(RefillApi.RefillBytes, FillAsync);
+        routes.Map(RefillApi.EndRefill, call => DoAsync($"end refill {call[FillId]}", true, call));
+        routes.Map(RefillApi.AbandonRefill, call => DoAsync($"abandon refill {call[FillId]}", true, call));
     }
 
     private void MapNamedSchedules(AdminRoutes routes)
     {
         routes.Map(SnapshotApi.Schedules, call => DoAsync<IReadOnlyList<NamedSchedule>>("named", [], call));
+        routes.Map(SnapshotApi.RunBackupSchedule,
+            (call, request) => DoAsync($"run {Text(request)}", Samples.Job(1, JobStage.Done), call));
         foreach (var set in new[] { SnapshotApi.SetSnapshotSchedule, SnapshotApi.SetBackupSchedule })
         {
             routes.Map(set, (call, schedule) => DoAsync($"set {call[ScheduleName]}", schedule, call));

@@ -20,6 +20,7 @@ internal sealed class OpenApiDocument
     [
         ("cluster", typeof(ClusterApi)), ("nodes", typeof(NodeApi)), ("tokens", typeof(TokenApi)),
         ("volumes", typeof(VolumeApi)), ("snapshots", typeof(SnapshotApi)), ("data", typeof(DataApi)),
+        ("refills", typeof(RefillApi)),
         ("drills", typeof(DrillApi)), ("logins", typeof(LoginApi)), ("access", typeof(AccessApi)),
         ("disks", typeof(DiskApi)), ("standbys", typeof(StandbyApi)), ("sources", typeof(SourceApi)),
         ("services", typeof(ServiceApi)),

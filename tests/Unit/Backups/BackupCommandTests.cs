@@ -36,7 +36,7 @@ public sealed class BackupCommandTests
     [InlineData("run R db,db --socket ~/none", 2, "once")]
     [InlineData("run R db@a,log@b --socket ~/none", 2, "one snapshot")]
     [InlineData("init ~/new --format 3", 2, "1 or 2")]
-    [InlineData("upgrade R", 2, "--yes")]
+    [InlineData("upgrade R", 0, "has format 2")]
     [InlineData("recover R db --selector a=b", 2, "or give a selector")]
     [InlineData("recover R --suffix b --take-over", 2, "exclude each other")]
     [InlineData("recover R --before 03/01/27", 2, "is not a time")]
@@ -93,8 +93,7 @@ public sealed class BackupCommandTests
     {
         using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true);
         string[] options =
-            [.. repository.Key, "--naming-key-file", repository.PathOf("naming.key"), "--if-not-exists",
-                "--format=1"];
+            [.. repository.Key, "--naming-key-file", repository.PathOf("naming.key"), "--if-not-exists"];
         string config = await File.ReadAllTextAsync($"{repository.Root}/config");
         (await repository.AskAsync("init", options)).Is(0, "exists already");
         string naming = await File.ReadAllTextAsync(repository.PathOf("naming.key"));
@@ -115,10 +114,15 @@ public sealed class BackupCommandTests
         using TestRepository other = await TestRepository.MakeAsync(isEncrypted: true);
         ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, Mebibyte, seed: 1);
         await repository.RunAsync(volume);
-        string chunk = Assert.Single(repository.Chunks);
-        Assert.DoesNotContain(
-            Convert.ToHexStringLower(SHA256.HashData(volume.Bytes)), chunk, StringComparison.Ordinal);
-        Assert.Equal(-1, (await File.ReadAllBytesAsync(chunk)).AsSpan().IndexOf(volume.Bytes.AsSpan(99, 32)));
+        byte[] hash = SHA256.HashData(volume.Bytes);
+        Assert.NotEmpty(repository.Packs);
+        foreach (string file in repository.Files(""))
+        {
+            byte[] stored = await File.ReadAllBytesAsync(file);
+            Assert.DoesNotContain(Convert.ToHexStringLower(hash), file, StringComparison.Ordinal);
+            Assert.Equal((-1, -1), (stored.IndexOf(hash), stored.IndexOf(volume.Bytes.AsSpan(99, 32))));
+        }
+
         (await repository.AskAsync("verify", other.Key)).Is(2, "is not a restore key of");
     }
 

@@ -1,5 +1,6 @@
 using Ublk.Backups;
 using Ublk.Replication.Snapshots;
+using Ublk.Testing;
 using Xunit;
 using static Ublk.Tests.Unit.Backups.ChangingVolume;
 
@@ -105,14 +106,16 @@ public sealed class BackupRunTests
         using TestRepository repository = await TestRepository.MakeAsync();
         using var signal = new CancellationTokenSource();
         ChangingVolume volume = new ChangingVolume(Regions * Mebibyte).Write(0, Regions * Mebibyte, seed: 1);
-        volume.BeforeRead = offset =>
+        volume.BeforeRead = async offset =>
         {
             if (offset < (Regions - 1) * Mebibyte)
             {
-                return Task.CompletedTask;
+                return;
             }
 
-            return isSignal ? signal.CancelAsync() : throw new IOException("the cut was dropped");
+            // A signal also ends the uploads that are under way.
+            await Wait.UntilAsync(() => repository.Packs.Length > 0);
+            await (isSignal ? signal.CancelAsync() : throw new IOException("the cut was dropped"));
         };
         await Assert.ThrowsAnyAsync<SystemException>(() => repository.RunAsync(volume, ended: signal.Token));
         Assert.Empty((string[])[.. repository.Files("backups"), .. repository.Files("locks"),
@@ -142,7 +145,8 @@ public sealed class BackupRunTests
 
         await repository.PruneAsync(new(null, null, isPruned ? [source.Backup] : [], false));
         RunReport first = await repository.RunAsync(restored.Write(0, 512, seed: 2), "copy");
-        Assert.Equal(isPruned ? (null, 4 * Mebibyte) : (source.Backup, Mebibyte), (first.Parent, first.ReadBytes));
+        Assert.Equal(
+            isPruned ? (null, 4 * Mebibyte) : (source.Backup, Mebibyte), (first.Parent, first.ReadBytes));
         await repository.HoldsAsync("copy", restored.Bytes);
 
         File.SetLastWriteTimeUtc(Assert.Single(repository.Files("checkpoints")), DateTime.UnixEpoch);

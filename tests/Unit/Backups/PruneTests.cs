@@ -74,8 +74,8 @@ public sealed class PruneTests
             new ChangingVolume(Mebibyte) { Id = 8, History = 2 }, "web", owner: new("8/", ["last"]));
 
         (await repository.AskAsync("prune", "db", "--keep-last", "1", "--yes")).Is(0, "deleted 0 of 5");
-        (await repository.AskAsync("prune", "db", "--keep-last", "2", "--yes", "--schedule", $"{owner}"))
-            .Is(0, $"deleted {oldest.Backup}", "deleted 1 of 5");
+        var scheduled = new PruneRequest(null, new Retention(Last: 2), [], false) { Owners = [owner] };
+        Assert.Equal([oldest.Backup], (await repository.PruneAsync(scheduled)).Deleted);
         await repository.HoldsAsync("db", volume.Bytes);
     }
 

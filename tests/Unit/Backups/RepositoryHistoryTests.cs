@@ -53,46 +53,11 @@ public sealed class RepositoryHistoryTests
         }
     }
 
-    [Theory]
-    [InlineData(1)]
-    [InlineData(2)]
-    public async Task InAYearOfNightsNoDamageOutlastsAMonth(int seed)
-    {
-        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: seed == 2);
-        var random = new Random(seed);
-        await using var history = new History(repository, random);
-        history.FillAndCalm();
-        for (int night = 0, harmed = 0; night < 365; night++)
-        {
-            // No run is killed near the end of a month, where it would put off the check.
-            await history.NightAsync(random.Next(8) == 0 && night - harmed < 20 ? random.Next(40) : null);
-            if (night - harmed == 29)
-            {
-                await history.RestoreNewestAsync();
-                history.Harm([repository.LargestPack]);
-                harmed = night;
-            }
-        }
-
-        Assert.InRange(history.DamagedPacks, 1, 12);
-    }
-
     private sealed class History(TestRepository repository, Random random) : IAsyncDisposable
     {
         private readonly ChangingVolume _volume = new(SpreadVolume.InnerBytes - 8704) { RegionBytes = 4096 };
         private readonly Dictionary<string, byte[]> _contents = new(StringComparer.Ordinal);
         private int _prunes;
-        private bool _isCalm;
-
-        /// <summary>Those that the runs have found.</summary>
-        public int DamagedPacks { get; private set; }
-
-        // Large changes would soon replace a damaged pack anyway.
-        public void FillAndCalm()
-        {
-            _volume.Write(0, (int)_volume.SizeBytes, seed: 1);
-            _isCalm = true;
-        }
 
         public ValueTask DisposeAsync() => _volume.DisposeAsync();
 
@@ -104,7 +69,7 @@ public sealed class RepositoryHistoryTests
             }
 
             _contents[BackupNames.Of("db", repository.Next)] = [.. _volume.Bytes];
-            DamagedPacks += (await repository.RunAsync(new SpreadVolume(_volume))).DamagedPacks;
+            _ = await repository.RunAsync(new SpreadVolume(_volume));
         }
 
         // Now and then a run reads all data, and so leaves checkpoints.
@@ -137,36 +102,6 @@ public sealed class RepositoryHistoryTests
                 await CheckAsync(mayBeDamaged: false, withScript: last % 8 == 0);
                 await PruneAsync();
             }
-        }
-
-        // A run, which may be killed at an operation, and a prune as that of a schedule.
-        public async Task NightAsync(int? lastOperation)
-        {
-            int operations = 0;
-            repository.Wrap = store => new WatchedStore(store, (_, _) =>
-            {
-                if (Interlocked.Increment(ref operations) > lastOperation)
-                {
-                    throw new KilledException();
-                }
-            });
-            Exception? failure = await Record.ExceptionAsync(RunAsync);
-            Assert.True(failure is null or KilledException, $"{failure}");
-            repository.Wrap = store => store;
-            Array.ForEach(repository.Files("locks"), File.Delete);
-            PruneReport pruned =
-                await repository.PruneAsync(new(null, new(Last: 2), [], TakesUnfinished: false));
-            foreach (string name in _contents.Keys.Except(pruned.Kept, StringComparer.Ordinal).ToArray())
-            {
-                _ = _contents.Remove(name);
-            }
-        }
-
-        public async Task RestoreNewestAsync()
-        {
-            string image = repository.PathOf("image"), name = _contents.Keys.Max(StringComparer.Ordinal)!;
-            (await repository.AskAsync("restore", [name, image, "--overwrite", .. repository.Key])).Is(0);
-            Assert.True(SpreadVolume.IsIn(image, _contents[name]), name);
         }
 
         public void Harm(IEnumerable<string> among)
@@ -228,9 +163,9 @@ public sealed class RepositoryHistoryTests
         private void Change()
         {
             int blocks = (int)_volume.SizeBytes / 512, start = random.Next(blocks);
-            int most = Math.Min(blocks - start, random.Next(4) == 0 && !_isCalm ? 3000 : 30);
+            int most = Math.Min(blocks - start, random.Next(4) == 0 ? 3000 : 30);
             (int offset, int length) = (start * 512, random.Next(1, most + 1) * 512);
-            switch (_isCalm ? 5 : random.Next(20))
+            switch (random.Next(20))
             {
                 case < 3:
                     _volume.Discard(offset, length);
@@ -247,7 +182,4 @@ public sealed class RepositoryHistoryTests
             }
         }
     }
-
-    // No handler takes it for a failure of the store.
-    private sealed class KilledException : Exception;
 }

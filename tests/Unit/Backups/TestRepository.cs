@@ -134,7 +134,8 @@ internal sealed class TestRepository : IDisposable
         {
             string[] members = group.Length == 1 ? [] : [.. group.Select(one => one.Name)];
             return await Task.WhenAll(inputs.Select(
-                one => FormatOne.StoreAsync(repository, one with { Source = one.Source with { Group = members } })));
+                one => FormatOne.StoreAsync(
+                    repository, one with { Source = one.Source with { Group = members } })));
         }
 
         return await new BackupRun(repository, held, attendance)

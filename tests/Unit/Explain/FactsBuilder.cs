@@ -63,7 +63,13 @@ internal sealed record FactsBuilder(VolumeFacts Facts)
         });
     }
 
-    public FactsBuilder With(Func<VolumeFacts, VolumeFacts> change) => new(change(Facts));
+    /// <summary>Adds the volume's own backup schedule, as its record has it.</summary>
+    public static VolumeFacts WithBackups(VolumeFacts facts) => facts with
+    {
+        Backups = facts.Record.BackupSchedule is { } schedule ? [new(facts.Record, schedule)] : [],
+    };
+
+    public FactsBuilder With(Func<VolumeFacts, VolumeFacts> change) => new(WithBackups(change(Facts)));
 
     public FactsBuilder Record(Func<VolumeRecord, VolumeRecord> change) =>
         With(facts => facts with { Record = change(facts.Record) });

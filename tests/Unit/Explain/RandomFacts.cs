@@ -81,6 +81,7 @@ internal sealed class RandomFacts(int[] choices)
                 Backups = new BackupHistory { LastGood = Result(), LastRun = Result(), LastTrial = Result() },
             },
         };
+        facts = FactsBuilder.WithBackups(facts);
         return WithRole(facts, Among(SiteRole.Primary, SiteRole.Primary, SiteRole.Standby, SiteRole.Demoted));
     }
 

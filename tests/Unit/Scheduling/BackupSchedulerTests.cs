@@ -1,4 +1,5 @@
-using Ublk.Cli;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Monitoring.Conditions;
 using Ublk.Node.Snapshots.Scheduling;
@@ -8,7 +9,7 @@ using Xunit;
 namespace Ublk.Tests.Unit.Scheduling;
 
 /// <summary>The backup scheduler on the real metadata commands, through years of simulated time.</summary>
-public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
+public sealed class BackupSchedulerTests : IDisposable
 {
     private static readonly DateTimeOffset s_start = new(2026, 1, 20, 10, 0, 0, TimeSpan.Zero);
     private static readonly TimeSpan s_minute = TimeSpan.FromMinutes(1);
@@ -18,28 +19,30 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
     private readonly ClusterWorld _world = ClusterWorld.WithVolume();
     private readonly SetClock _clock = new(s_start);
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("ublk-schedule-");
-    private readonly List<(DateTimeOffset At, string[] Line)> _lines = [];
+    private readonly List<(DateTimeOffset At, BackupOrder Order)> _orders = [];
     private readonly List<string> _events = [];
     private readonly BackupScheduler _scheduler;
-    private TaskCompletionSource<ClusterState> _changed = new();
+    private readonly WorldMetadata _metadata;
+    private JobProgressReport? _shown;
+    private bool _isUpgrading;
     private string? _failing;
     private string? _failingVolume;
     private string? _hanging;
     private long _spareBytes = long.MaxValue;
-    private int _refusals;
 
     public BackupSchedulerTests()
     {
+        _metadata = new(_world);
         _scheduler = new BackupScheduler(
-            this,
+            _metadata,
             new BackupSchedulerContext(
-                "/socket", () => [new("data", Scratch, _spareBytes, IsEncrypted: false)], RunAsync,
-                note => _events.Add(note.Kind.Name)),
+                1, () => [new("data", Scratch, _spareBytes, IsEncrypted: false)], RunAsync,
+                note => _events.Add(note.Kind.Name), progress => _shown = progress),
             _clock);
         Set(schedule => schedule);
     }
 
-    ClusterState IClusterMetadata.State => _world.State;
+    private ScheduledBackup Own => new(Volume, Volume.BackupSchedule!);
 
     private VolumeRecord Volume => _world.State.Volume("v")!;
 
@@ -65,27 +68,48 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
             StringComparer.Ordinal);
     }
 
-    [Fact]
-    public async Task TheProgramAcceptsEveryLine()
+    [Theory]
+    [InlineData("Europe/Berlin", 150, "2026-03-27", "27 01:30, 28 01:30, 29 01:30, 30 00:30")]
+    [InlineData("Europe/Berlin", 150, "2026-10-23", "23 00:30, 24 00:30, 25 01:30, 26 01:30")]
+    [InlineData("Asia/Kolkata", 120, "2026-10-23", "23 20:30, 24 20:30, 25 20:30, 26 20:30")]
+    public async Task AChangeOfTheClocksNeitherSkipsNorRepeatsANight(
+        string zone, int minute, string day, string times)
     {
-        Set(schedule => schedule with
-        {
-            Repository = "s3://bucket/a b", CredentialsFile = "/c", NamingKeyFile = "/n", Freezes = true,
-            Trial = new() { RestoreKeyFile = "/k", CheckProgram = "/p", Scratch = "/s" },
-        });
-        await PassAsync(s_minute, s_minute);
-        Assert.All(_lines, one => Assert.Empty(QublkCommand.Instance.Check(one.Line)));
-        const string Common = "s3://bucket/a b v --credentials-file /c";
-        string owner = $" --schedule {Volume.Id}/ last daily weekly";
+        _clock.Now = DateTimeOffset.Parse($"{day}T00:00Z");
+        Set(schedule => schedule with { TimeZone = zone, MinuteOfDay = minute });
+        await PassAsync(s_day * 4, s_minute * 30);
+        Assert.Equal(times, string.Join(", ", TimesOf("run").Skip(1).Select(at => $"{at:dd HH:mm}")));
+    }
+
+    [Fact]
+    public async Task BackupsGoOnWithoutAJobUntilTheLevelHasRisen()
+    {
+        _isUpgrading = true;
+        Assert.Equal(["run v", "prune v", "verify v"], await RoundAsync());
+        Assert.Empty(_world.State.Jobs);
+    }
+
+    [Fact]
+    public async Task ACancelledRoundWaitsForItsTimeUnlessItIsAskedFor()
+    {
+        AddToAll("db");
+        _hanging = "run";
+        Task working = WorkAsync();
+        Assert.Equal(new JobProgressReport(1, "backing up db and v", 0.5), _shown);
+        _ = _metadata.Done(new EndJobStep(1, 0, JobRecord.Cancelled, 1) { Cancels = true });
+        await working;
+        (_hanging, _clock.Now) = (null, s_start.AddHours(15));
+        Assert.Empty(await RoundAsync());
+        Assert.Equal((null, "job 1 was cancelled"), (_shown, Volume.NamedBackups!["all"].LastRun!.Problem));
+
+        _ = _metadata.Done(new BeginJob(JobRecord.Of(
+            JobKind.Backup, "a", "asked", [new(JobStepKind.Backup, "") { Node = 1, Schedule = "all" }])));
+        Assert.Equal(["run db,v", "prune db"], await RoundAsync());
         Assert.Equal(
-            [
-                $"backup run {Common} --socket /socket --local --naming-key-file /n --freeze" + owner,
-                $"backup prune {Common} --keep-last 1 --keep-daily 7 --keep-weekly 4 --keep-monthly 0 --yes" +
-                    owner + " --schedule-hours 24",
-                $"backup verify s3://bucket/a b v/{s_start.ToUnixTimeMilliseconds()} --credentials-file /c " +
-                    "--restore --scratch /s --key-file /k --check /p",
-            ],
-            _lines.Select(one => string.Join(' ', one.Line)), StringComparer.Ordinal);
+            (0, "backed up db and v"), (_world.State.Jobs[^1].ExitCode, _world.State.Jobs[^1].Result));
+        _clock.Now += s_hour;
+        Assert.Equal(["run db,v", "prune db"], await RoundAsync());
+        Assert.Equal([2ul, 3ul], _world.State.Jobs.Select(job => job.Id));
     }
 
     [Fact]
@@ -104,7 +128,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
             Backups = Volume.BackupSchedule! with { Name = "app" },
         }));
         Assert.Equal(["run db,log", "run v", "prune db", "verify db", "verify v"], await RoundAsync());
-        Assert.Equal(3, _lines[2].Line.Count(word => word == "--schedule"));
+        Assert.Equal(3, _orders[2].Order.Groups[0].Length);
 
         _clock.Now += s_day;
         _failingVolume = "log";
@@ -119,7 +143,6 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
     {
         AddToAll("db", "log");
         Assert.Equal(["run db,log,v", "prune db"], await RoundAsync());
-        Assert.Empty(QublkCommand.Instance.Check(_lines[0].Line));
 
         _clock.Now += s_day;
         _failingVolume = "log";
@@ -135,7 +158,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
     public async Task VolumesThatCannotBeCutTogetherGetOneBackupANight()
     {
         AddToAll("db");
-        _failing = "--group";
+        _failing = "together";
         string[] apart = ["run db,v", "run db", "run v", "prune db"];
         Assert.Equal(apart, await RoundAsync());
         Assert.Contains("not at one moment", Volume.NamedBackups!["all"].LastRun!.Problem);
@@ -153,7 +176,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
             "v", Volume.Id, BackupWork.Backup, Volume.Backups!.LastGood! with { Problem = "it is damaged" }));
         _failing = "run";
         await PassAsync(s_day, s_hour);
-        Assert.Null(ScheduleRules.LastGoodOf(Volume));
+        Assert.Null(Own.LastGood);
     }
 
     [Fact]
@@ -161,10 +184,11 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
     {
         static AttachmentRecord On(uint node) => new() { Node = node, Nonce = 1, Epoch = 1, IsDevice = true };
         AddToAll([.. Enumerable.Range(10, 20).Select(number => $"vm{number}")]);
-        VolumeRecord[][] groups =
+        ScheduledBackup[][] groups =
         [
-            .. BackupGroups.OfNode(_world.State, 1).Select((one, place) => (VolumeRecord[])
-                [place == 0 ? one : one with { Attachment = On(place < 19 ? 1u : 2u) }]),
+            .. BackupGroups.OfNode(_world.State, 1).Select((one, place) => (ScheduledBackup[])
+                [place == 0 ? one
+                    : new(one.Volume with { Attachment = On(place < 19 ? 1u : 2u) }, one.Schedule)]),
         ];
         Assert.Equal([1, 16, 2, 2], BackupGroups.ByMoment(groups).Select(moment => moment.Length));
     }
@@ -175,7 +199,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         _failing = "run";
         await PassAsync(s_day * 2, s_hour);
         _world.Done(new RecordBackup("v", Volume.Id, BackupWork.Backup, new(NowMs, "/elsewhere")));
-        Assert.True(ScheduleRules.IsOverdue(Volume, NowMs));
+        Assert.True(Own.IsOverdue(NowMs));
     }
 
     [Fact]
@@ -185,7 +209,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         await PassAsync(s_day, s_minute);
         Assert.Equal(
             "10:00 10:05 10:20 11:05 13:20 02:00 02:05 02:20 03:05 05:20",
-            string.Join(' ', _lines.Select(one => $"{one.At:HH:mm}")));
+            string.Join(' ', _orders.Select(one => $"{one.At:HH:mm}")));
         Assert.Equal("it broke", Volume.Backups!.LastFailure!.Problem);
 
         _failing = null;
@@ -200,7 +224,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         _failing = "prune";
         await PassAsync(s_day * 3, s_hour);
         Assert.StartsWith("the backup was made, but", Volume.Backups!.LastFailure!.Problem);
-        Assert.False(ScheduleRules.IsOverdue(Volume, NowMs));
+        Assert.False(Own.IsOverdue(NowMs));
         Assert.Equal(4, TimesOf("run").Length);
 
         await PassAsync(s_hour * 16, s_hour);
@@ -229,7 +253,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
     public async Task ALeapOfTheClockCostsAtMostOneBackup(int hours, int extra)
     {
         await PassAsync(s_hour * 16, s_hour);
-        _lines.Clear();
+        _orders.Clear();
         _clock.Now += TimeSpan.FromHours(hours);
         await PassAsync(s_hour * 3, s_minute);
         Assert.Equal((extra, extra), (TimesOf("run").Length, TimesOf("verify").Length));
@@ -290,13 +314,15 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         await working;
         Assert.Empty(TimesOf("prune"));
         Assert.Null(Volume.Backups);
-        Assert.Equal(BackupWork.Run, _scheduler.NextOf([Volume])?.Work);
+        Assert.Equal(BackupWork.Run, BackupTimetable.DueOf(Own.Schedule, Own.History, NowMs));
+        _hanging = null;
+        Assert.Equal("run v", (await RoundAsync())[0]);
     }
 
     [Fact]
     public async Task AResultWaitsForTheMetadata()
     {
-        _refusals = 3;
+        _failing = "metadata";
         Task working = WorkAsync();
         while (!working.IsCompleted)
         {
@@ -304,7 +330,7 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
             await Task.Yield();
         }
 
-        Assert.Equal((0, 1), (_refusals, TimesOf("run").Length));
+        Assert.Equal((0, 1), (_metadata.Refusals, TimesOf("run").Length));
         Assert.NotNull(Volume.Backups!.LastRun);
     }
 
@@ -324,44 +350,22 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         Assert.Equal(["backup-overdue 37", "backup-current 88"], told);
     }
 
-    [Theory]
-    [InlineData(0, "qublk: a remark\n", null)]
-    [InlineData(5, "progress\nqublk: a remark\nqublk: no repository\n", "no repository")]
-    [InlineData(137, "qublk: a remark\n", "its process was killed, perhaps for lack of memory")]
-    [InlineData(134, "Unhandled exception.\n", "its process ended with code 134 Unhandled exception.")]
-    public void AFailedChildsLastOutputIsReportedAsTheProblem(int code, string said, string? problem) =>
-        Assert.Equal(problem, ChildCommand.ProblemOf(code, said));
+    private static string VerbOf(BackupOrder order) =>
+        order.Kind switch { BackupOrderKind.Run => "run", BackupOrderKind.Prune => "prune", _ => "verify" };
 
-    Task<ClusterState> IClusterMetadata.ChangedAsync(ulong revision, CancellationToken cancellationToken) =>
-        _world.State.Revision > revision ? Task.FromResult(_world.State)
-            : _changed.Task.WaitAsync(cancellationToken);
-
-    Task<CommandAnswer> IClusterMetadata.ExecuteAsync(
-        ClusterCommand command, CancellationToken cancellationToken)
-    {
-        if (_refusals > 0)
-        {
-            _refusals--;
-            throw new MetadataException(MetadataError.OutcomeUnknown, "no answer");
-        }
-
-        return Task.FromResult(_world.Done(command));
-    }
-
-    Task<ClusterState> IClusterMetadata.ReadAsync(CancellationToken cancellationToken) =>
-        Task.FromResult(_world.State);
+    private static string[] VolumesOf(BackupOrder order) =>
+        [.. order.Groups.SelectMany(group => group).Select(one => one.Name)];
 
     private DateTimeOffset[] TimesOf(string verb) =>
-        [.. _lines.Where(one => one.Line[1] == verb).Select(one => one.At)];
+        [.. _orders.Where(one => VerbOf(one.Order) == verb).Select(one => one.At)];
 
     private void Set(Func<BackupScheduleRecord, BackupScheduleRecord> change)
     {
-        _world.Done(new ScheduleBackups("v", change(new BackupScheduleRecord
+        _ = _metadata.Done(new ScheduleBackups("v", change(new BackupScheduleRecord
         {
             Repository = "/repo", MinuteOfDay = 120, Node = 1, SinceMs = NowMs, Keep = new(1, 7, 4, 0),
             Trial = new(),
         })));
-        Interlocked.Exchange(ref _changed, new()).SetResult(_world.State);
     }
 
     // Replaces the schedule of v by one for all volumes.
@@ -380,32 +384,42 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
         _world.Done(new ScheduleBackups("v", null));
     }
 
-    // Does all that is due, and returns each child's verb and volumes.
+    // Does all that is due. Returns each child's verb, and its volumes if it is a run, or else the first.
     private async Task<string[]> RoundAsync()
     {
-        _lines.Clear();
-        while (_scheduler.NextOf(BackupGroups.OfNode(_world.State, 1)) is var (volume, work))
-        {
-            await _scheduler.WorkAsync(volume, work, default);
-        }
-
-        return [.. _lines.Select(one => $"{one.Line[1]} {one.Line[3].Split('/')[0]}")];
+        _orders.Clear();
+        await WorkAllAsync();
+        return
+        [
+            .. _orders.Select(one => $"{VerbOf(one.Order)} " + string.Join(
+                ',', VolumesOf(one.Order).Take(one.Order.Kind == BackupOrderKind.Run ? int.MaxValue : 1))),
+        ];
     }
 
-    private Task WorkAsync(CancellationToken ending = default) =>
-        _scheduler.WorkAsync(Volume, _scheduler.NextOf([Volume])!.Value.Work, ending);
+    private async Task WorkAllAsync()
+    {
+        for (int rounds = 1; await WorkAsync(); rounds++)
+        {
+            Assert.InRange(rounds, 1, 3);
+        }
+    }
+
+    private Task<bool> WorkAsync(CancellationToken ending = default)
+    {
+        if (_world.State.Level < ClusterRules.Level && !_isUpgrading)
+        {
+            _ = _metadata.Done(new RaiseLevel { Level = ClusterRules.Level });
+        }
+
+        return _scheduler.WorkAsync(ending);
+    }
 
     // Looks now, and after each step.
     private async Task PassAsync(TimeSpan span, TimeSpan step)
     {
         for (DateTimeOffset end = _clock.Now + span; ; _clock.Now += step)
         {
-            for (int pieces = 1; _scheduler.NextOf([Volume]) is not null; pieces++)
-            {
-                Assert.InRange(pieces, 1, 2);
-                await WorkAsync();
-            }
-
+            await WorkAllAsync();
             if (_clock.Now >= end)
             {
                 return;
@@ -414,29 +428,34 @@ public sealed class BackupSchedulerTests : IClusterMetadata, IDisposable
     }
 
     // What the child processes do.
-    private async Task<ChildFailure?> RunAsync(string[] line, CancellationToken over)
+    private async Task<BackupResult> RunAsync(
+        BackupOrder order, Action<BackupNews> tell, CancellationToken over)
     {
-        _lines.Add((_clock.Now, line));
-        if (line[1] == _hanging)
+        _orders.Add((_clock.Now, order));
+        (string verb, string[] volumes, bool isJoint) =
+            (VerbOf(order), VolumesOf(order), order.Groups.Count > 1);
+        tell(new() { Part = 0.5 });
+        if (verb == _hanging)
         {
             _ = Directory.CreateDirectory(Path.Combine(Scratch, "left"));
             await Task.Delay(Timeout.InfiniteTimeSpan, _clock, over);
         }
 
-        string[] volumes = line[3].Split(',');
-        bool fails = volumes.Contains(_failingVolume);
-        if (line.Contains(_failing) || (fails && !line.Contains("--group")))
+        bool fails = verb == "run" && volumes.Contains(_failingVolume);
+        if (verb == _failing || (isJoint ? _failing == "together" : fails))
         {
             return new("it\nbroke");
         }
 
-        foreach (string name in volumes.Where(name => line[1] == "run" && name != _failingVolume))
+        foreach (string name in volumes.Where(name => verb == "run" && name != _failingVolume))
         {
+            string id = $"{name}/{NowMs + (_failing is "together" ? _orders.Count : 0)}";
             _world.Done(new RecordBackup(
                 name, _world.State.Volume(name)!.Id, BackupWork.Backup,
-                new(NowMs, line[2]) { Id = $"{name}/{NowMs + (_failing is "--group" ? _lines.Count : 0)}" }));
+                new(NowMs, order.Schedule.Repository) { Id = id }));
         }
 
-        return fails ? new("it broke") : null;
+        _metadata.Refusals = _failing == "metadata" && verb == "prune" ? 3 : 0;
+        return new(fails ? "it broke" : null);
     }
 }

@@ -163,14 +163,15 @@ public sealed class SnapshotSchedulerTests
         var scheduler = new SnapshotScheduler(
             new SnapshotSchedulerContext(
                 (_, _) => Task.FromResult<IReadOnlyList<ScheduledSnapshot>>([]),
-                (volume, _, _) =>
+                (snapshots, _) =>
                 {
-                    takes.Add((volume, new()));
+                    takes.Add((snapshots.Keys.Single(), new()));
                     return takes[^1].End.Task;
                 },
                 (_, _, _) => Task.CompletedTask, _ => { }),
             _clock);
-        ScheduledVolume[] volumes = [.. "xyz".Select(one => new ScheduledVolume($"{one}", $"{one}", Rules))];
+        ScheduledVolume[][] volumes =
+            [[new("x", "x", Rules)], [new("y", "y", Rules)], [new("z", "z", Rules)]];
         for (int ended = 0; ended < 4; ended++)
         {
             await scheduler.LookAsync(volumes, CancellationToken.None);
@@ -181,6 +182,53 @@ public sealed class SnapshotSchedulerTests
         }
 
         Assert.Equal("xyzxy", string.Concat(takes.Select(one => one.Volume)));
+    }
+
+    [Fact]
+    public async Task VolumesThatCannotBeCutTogetherGetOtherNamesAndSaySo()
+    {
+        List<string> takes = [], told = [];
+        var scheduler = new SnapshotScheduler(
+            new SnapshotSchedulerContext(
+                (_, _) => Task.FromResult<IReadOnlyList<ScheduledSnapshot>>([]),
+                (snapshots, _) =>
+                {
+                    takes.Add($"{string.Concat(snapshots.Keys)} {snapshots.Values.First().Name[14..]}");
+                    return _isBroken && snapshots.ContainsKey("z")
+                        ? throw new IOException("no room") : _saving;
+                },
+                (_, _, _) => Task.CompletedTask, note => told.Add(note.Text)),
+            _clock);
+        ScheduledVolume[][] moment = [[new("x", "x", Rules), new("y", "y", Rules), new("z", "z", Rules)]];
+        await scheduler.LookAsync(moment, default);
+        (_clock.Now, _isBroken) = (s_start + s_hour, true);
+        await scheduler.LookAsync(moment, default);
+        Assert.Equal(["xyz 103000", "xyz 113000", "x 113000-2", "y 113000-3", "z 113000-4"], takes);
+        Assert.Equal([true, true, false], told.Select(text => text.Contains("not of one moment")));
+    }
+
+    [Fact]
+    public void SmallSchedulesStayTogetherInOneThatIsTooLarge()
+    {
+        ClusterWorld world = ClusterWorld.Of(3);
+        Array.ForEach(
+            [.. Enumerable.Range(10, 20)], one => world.Done(ClusterWorld.Volume($"vm{one}", 1, 2, 3)));
+        void Set(string name, string? selector, params string[] volumes) => world.Done(new SetSchedule(
+            name, false,
+            new(name, [.. volumes.Select(one => world.State.Volume(one)!.Id)], selector)
+            {
+                Snapshots = new(1, 0, 0),
+            }));
+        Set("all", "snapshot!=no");
+        Set("one", null, "vm10", "vm29");
+        Set("two", null, "vm29", "vm20");
+        VolumeRecord[][] moments = [.. Moments.OfSnapshots([.. world.State.Volumes], world.State)];
+        Assert.Equal(
+            ["vm10", "vm20", "vm29"],
+            Assert.Single(moments, one => one.Length > 1).Select(one => one.Name)
+                .Order(StringComparer.Ordinal),
+            StringComparer.Ordinal);
+        Assert.Equal(18, moments.Length);
     }
 
     [Fact]
@@ -298,11 +346,11 @@ public sealed class SnapshotSchedulerTests
     private async Task PassAsync(TimeSpan span, TimeSpan step)
     {
         DateTimeOffset end = _clock.Now + span;
-        await _scheduler.LookAsync([new("v", _volume.Id, Rules)], CancellationToken.None);
+        await _scheduler.LookAsync([[new("v", _volume.Id, Rules)]], CancellationToken.None);
         while (_clock.Now < end)
         {
             _clock.Now += step;
-            await _scheduler.LookAsync([new("v", _volume.Id, Rules)], CancellationToken.None);
+            await _scheduler.LookAsync([[new("v", _volume.Id, Rules)]], CancellationToken.None);
         }
     }
 
@@ -310,8 +358,9 @@ public sealed class SnapshotSchedulerTests
         new SnapshotSchedulerContext(
             (_, _) => Task.FromResult<IReadOnlyList<ScheduledSnapshot>>(
                 [.. ScheduledSnapshot.Among(_shelf.Where(one => !_silent.Contains(NodeOf(one))))]),
-            (_, next, _) =>
+            (snapshots, _) =>
             {
+                ScheduledSnapshot next = snapshots["v"];
                 _attempts.Add(_clock.Now);
 
                 // The node that takes it has a clock that lags into the period before.

@@ -81,8 +81,7 @@ internal sealed class PolicySteps(
         bool isDone = isOfBackups ? found?.BackupSchedule is not null : found?.SnapshotSchedule is not null;
         if (schedule.Name is not null)
         {
-            NamedSchedule? existing = named.FirstOrDefault(
-                one => one.Name == schedule.Name && one.Backups is not null == isOfBackups);
+            NamedSchedule? existing = named.FirstOrDefault(schedule.IsSameAs);
             string[] members =
             [
                 .. uses.Select(one => one.Backup.Source.Volume)
@@ -130,20 +129,6 @@ internal sealed class PolicySteps(
             await BackupScheduleOptions.RequireUsableAsync(backups, session.Context.Time, session.Ended);
         }
 
-        if (schedule.Name is { } name)
-        {
-            Endpoint<NamedSchedule, NamedSchedule> set =
-                schedule.Backups is null ? SnapshotApi.SetSnapshotSchedule : SnapshotApi.SetBackupSchedule;
-            _ = await session.Cluster.CallAsync(set.For(name), schedule, session.Ended);
-        }
-        else if (schedule.Backups is { } own)
-        {
-            _ = await session.Cluster.CallAsync(SnapshotApi.ScheduleBackups.For(volume), own, session.Ended);
-        }
-        else
-        {
-            _ = await session.Cluster.CallAsync(
-                SnapshotApi.ScheduleSnapshots.For(volume), schedule.Snapshots!, session.Ended);
-        }
+        await session.SetAsync(schedule.Name is null ? schedule with { Volumes = [volume] } : schedule);
     }
 }

@@ -72,21 +72,43 @@ internal sealed class RecoverCommand
             "services. A missing naming key is written to its file",
     };
 
+    private readonly Option<bool> _inPlace = new("--in-place")
+    {
+        Description = "Replace the contents of existing volumes, which must be detached or belong to a " +
+            "service. A snapshot keeps their present contents",
+    };
+
+    private readonly Option<string?> _service = new("--service")
+    {
+        Description = "With --in-place: the volumes of this service, which is stopped meanwhile",
+        HelpName = "NAME",
+    };
+
+    private readonly Option<bool> _noUndo = new("--no-undo")
+    {
+        Description = "With --in-place: take no snapshot first, so that the present contents are lost",
+    };
+
     private readonly Option<bool> _plan = new("--plan") { Description = "Only show what would be done" };
 
     public Command Build() => RepositorySession.Of(
-        new Verb("recover", "Restore a group of volumes, or all volumes of a lost cluster",
-            "The volumes get their settings and snapshot schedules. The command shows its plan first. " +
+        new Verb("recover", "Put volumes back in place, or restore all volumes of a lost cluster",
+            "New volumes get their settings and snapshot schedules. The command shows its plan first. " +
             "If it is interrupted, repeat it.",
             examples:
             [
                 "backup recover /mnt/backup --plan", "backup recover /mnt/backup --take-over",
                 "backup recover /mnt/backup db --suffix restored",
+                "backup recover /mnt/backup --service pg --in-place --before 2027-03-01T14:30",
             ],
-            groups: [new("Choice of backups", ["--selector", "--except", "--before", "--from-cluster"])])
+            groups:
+            [
+                new("Choice of backups", ["--selector", "--except", "--before", "--from-cluster"]),
+                new("Existing volumes", ["--in-place", "--service", "--no-undo"]),
+            ])
         {
             _backups, _selector, _except, _before, _cluster, _suffix, _replicas, _class, _noSettings,
-            _takeOver, _plan, KeyFile, NamingKeyFile, AdminVerb.Yes, Wait,
+            _takeOver, _inPlace, _service, _noUndo, _plan, KeyFile, NamingKeyFile, AdminVerb.Yes, Wait,
         }.AsksDaemon(),
         "the volumes that are restored stay; to go on, repeat the command", RunAsync);
 
@@ -147,12 +169,16 @@ internal sealed class RecoverCommand
             "name backups, or give a selector");
         RefuseIf(session.Value(_suffix) is not null && session.Value(_takeOver),
             "--suffix and --take-over exclude each other");
+        CheckInPlace(session, selector);
         using AdminClient cluster = AdminVerb.ClientOf(session.Parse, session.Context.Time);
         var admin = new AdminSession(session.Parse, session.Output, session.Context, cluster, session.Ended);
         using BackupRepository repository = await session.OpenAsync();
         await repository.UnlockReadingAsync(session.Value(KeyFile), session.Ended);
+        var refill = new RefillRun(session, cluster, repository);
         RecoveryPlan plan = await session.AttendAsync("planning", repository, LockKind.Read,
-            (attendance, _) => PlanAsync(admin, repository, attendance, selector));
+            (attendance, _) => session.Value(_inPlace)
+                ? PlanInPlaceAsync(admin, repository, attendance, selector, refill)
+                : PlanAsync(admin, repository, attendance, selector));
         bool hasWork = plan.Steps.Any(step => step.State == RecoveryStep.Planned) && !session.Value(_plan);
         if (hasWork)
         {
@@ -162,7 +188,10 @@ internal sealed class RecoverCommand
             }
 
             await session.ConfirmAsync("the planned steps will be carried out");
-            plan = plan with { Steps = await CarryOutAsync(plan, session) };
+            plan = plan with
+            {
+                Steps = await CarryOutAsync(plan, session), Undo = refill.Undo is [] ? null : refill.Undo,
+            };
         }
 
         int code = session.Output.Answer(hasWork, plan, BackupJson.Default.RecoveryPlan, RecoveryPlan.Show);
@@ -177,17 +206,85 @@ internal sealed class RecoverCommand
             : session.Output.Fail(ExitCode.BadImage, $"no backup of {Phrase.And(plan.Lost)} can be chosen");
     }
 
-    private async Task<RecoveryPlan> PlanAsync(
-        AdminSession session, BackupRepository repository, Attendance attendance, string? selector)
+    private void CheckInPlace(RepositorySession session, string? selector)
     {
-        string suffix = session.Value(_suffix) is { } text ? $"-{text.TrimStart('-')}" : "";
+        bool isInPlace = session.Value(_inPlace), hasService = session.Value(_service) is not null;
+        RefuseIf(
+            !isInPlace && (hasService || session.Value(_noUndo)), "--service and --no-undo need --in-place");
+        RefuseIf(isInPlace && (session.Value(_suffix) is not null || session.Value(_takeOver)),
+            "--in-place excludes --suffix and --take-over");
+        bool[] choices =
+            [hasService, selector is not null, Words(session.Parse.GetValue(_backups)) is not []];
+        RefuseIf(isInPlace && choices.Count(isGiven => isGiven) != 1,
+            "--in-place needs volumes or backups, or else --service or --selector");
+    }
+
+    private static string[] Words(string[]? given) =>
+        [.. (given ?? []).SelectMany(word => word.Split(',')).Select(word => word.Trim().TrimEnd('/'))];
+
+    private async Task<RecoveryPlan> PlanInPlaceAsync(
+        AdminSession session, BackupRepository repository, Attendance attendance, string? selector,
+        RefillRun refill)
+    {
         IReadOnlyList<VolumeView> volumes = await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended);
         BackupCatalog catalog =
             await BackupCatalog.ReadAsync(repository, session.Value(_before), session.Ended);
-        string[] except = [.. (session.Value(_except) ?? []).SelectMany(word => word.Split(','))];
-        string origin = SourceOptions.Backup(session, repository.Address, backup: "").Name;
+        catalog = session.Value(_cluster) is { } cluster ? catalog.Only(cluster, []) : catalog;
+        DateTimeOffset now = attendance.Time.GetUtcNow();
+        string[] except = Words(session.Value(_except));
+        string[] words =
+        [
+            .. Words(session.Parse.GetValue(_backups)).Select(word =>
+                !word.Contains('/', StringComparison.Ordinal)
+                    ? word : BackupNames.Find(catalog.All, word, repository.Address, now)),
+            .. volumes.Where(one => selector is not null ? LabelSelector.Matches(selector, one.Labels)
+                : one.Service is not null && one.Service == session.Value(_service)).Select(one => one.Name),
+        ];
+        if (words.All(word => except.Contains(BackupNames.VolumeOf(word), StringComparer.Ordinal)))
+        {
+            throw new CommandException(
+                ExitCode.NotFound, "these options choose no volume", "see 'qublk status'");
+        }
+
+        RecoveryChoice choice = await ChoiceAsync(session, repository, catalog, attendance, begun: []);
+        await choice.NameAsync(
+            new InPlaceChoice(catalog, volumes, session.Value(_cluster) is not null, now)
+                .Resolve(words, except));
+        ILookup<bool, Manifest> exists =
+            choice.Chosen.ToLookup(backup => volumes.Any(one => one.Name == backup.Source.Volume));
+        var steps = new InPlaceSteps(session, refill, volumes, session.Value(_noUndo));
+        return new RecoveryPlan(
+            repository.Address,
+            await steps.PlanAsync(
+                [.. exists[true]],
+                exists[false].Select(one => VolumeStep(session, repository, one, "", volumes))),
+            steps.Notes, []);
+    }
+
+    private async Task<RecoveryChoice> ChoiceAsync(
+        AdminSession session, BackupRepository repository, BackupCatalog catalog, Attendance attendance,
+        Dictionary<string, string> begun)
+    {
         ChunkIndex stock = await repository.StockAsync(session.Ended);
         stock.TrustsArchive = true;
+        return new(repository, new BackupNeeds(repository, stock), catalog, attendance, session.Ended)
+        {
+            Except = Words(session.Value(_except)), Suffix = SuffixOf(session), Begun = begun,
+            IsInPlace = session.Value(_inPlace),
+        };
+    }
+
+    private string SuffixOf(AdminSession session) =>
+        session.Value(_suffix) is { } text ? $"-{text.TrimStart('-')}" : "";
+
+    private async Task<RecoveryPlan> PlanAsync(
+        AdminSession session, BackupRepository repository, Attendance attendance, string? selector)
+    {
+        string suffix = SuffixOf(session);
+        IReadOnlyList<VolumeView> volumes = await session.Cluster.CallAsync(VolumeApi.Volumes, session.Ended);
+        BackupCatalog catalog =
+            await BackupCatalog.ReadAsync(repository, session.Value(_before), session.Ended);
+        string origin = SourceOptions.Backup(session, repository.Address, backup: "").Name;
         Dictionary<string, string> begun =
             (from volume in volumes
              let source = volume.Filling ?? volume.Origin ?? ""
@@ -198,15 +295,11 @@ internal sealed class RecoverCommand
              select backup).ToDictionary(BackupNames.VolumeOf, StringComparer.Ordinal);
 
         // After a takeover this cluster has backups there too, so a repetition keeps to the first choice.
-        string[] named = [.. (session.Parse.GetValue(_backups) ?? []).SelectMany(word => word.Split(','))];
+        string[] named = Words(session.Parse.GetValue(_backups));
         string? cluster = session.Value(_cluster) ??
             begun.Values.Select(catalog.ClusterOf).FirstOrDefault(known => known is not null && named is []);
         catalog = cluster is null ? catalog : catalog.Only(cluster, begun.Values);
-        var choice = new RecoveryChoice(
-            repository, new BackupNeeds(repository, stock), catalog, attendance, session.Ended)
-        {
-            Except = except, Suffix = suffix, Begun = begun,
-        };
+        RecoveryChoice choice = await ChoiceAsync(session, repository, catalog, attendance, begun);
         await (named is [] ? choice.ChooseAsync(selector) : choice.NameAsync(named));
         Manifest[] chosen = [.. choice.Chosen];
         if (chosen.Length + choice.Lost.Count == 0)
@@ -247,8 +340,8 @@ internal sealed class RecoverCommand
         {
             throw new CommandException(ExitCode.Busy,
                 $"volume {name} exists already, and was not restored from {backup.Id}; nothing was done",
-                $"keep it with --except {backup.Source.Volume}, restore beside it with --suffix, or " +
-                $"move it aside with {FillRun.AsideOf(name)}");
+                $"keep it with --except {backup.Source.Volume}, restore beside it with --suffix, put it " +
+                $"back with --in-place, or move it aside with {FillRun.AsideOf(name)}");
         }
 
         return new RecoveryStep("volume", name, $"{backup.Id}, {Sizes.Format(backup.SizeBytes)}",

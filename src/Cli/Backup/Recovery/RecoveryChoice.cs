@@ -33,6 +33,8 @@ internal sealed class RecoveryChoice(
     /// <summary>What the names of the restored volumes end with.</summary>
     public required string Suffix { get; init; }
 
+    public bool IsInPlace { get; init; }
+
     /// <summary>The advice after a backup has turned out to be damaged.</summary>
     public static string EarlierThan(string backup) => "for an earlier backup, rename what is restored of " +
         $"its group, and recover only '{BackupNames.VolumeOf(backup)} --before {backup.Split('/')[1]}' first";
@@ -46,7 +48,8 @@ internal sealed class RecoveryChoice(
                 await repository.FindAsync(catalog.All, word, attendance.Time, ended);
             (Manifest[] group, string? problem) = await ReadGroupAsync(name, MembersOf(name));
             Add(problem is null ? group : throw new DamageException(
-                $"backup {name} cannot be restored: {problem}; {EarlierThan(name)}"), name);
+                $"backup {name} cannot be restored: {problem}; " +
+                (IsInPlace ? InPlaceChoice.EarlierThan(name) : EarlierThan(name))), name);
             Array.ForEach(group, NoteNewer);
         }
     }

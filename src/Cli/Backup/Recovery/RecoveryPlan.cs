@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Cli.Backup.Recovery;
 
@@ -29,6 +30,11 @@ internal sealed record RecoveryPlan(
     string Repository, IReadOnlyList<RecoveryStep> Steps, IReadOnlyList<string> Notes,
     IReadOnlyList<string> Lost)
 {
+    /// <summary>
+    /// The snapshots that undo a restore in place, as a rollback takes them; null for none.
+    /// </summary>
+    public IReadOnlyList<string>? Undo { get; init; }
+
     public static void Show(RecoveryPlan plan, Output output)
     {
         output.Table(
@@ -37,6 +43,14 @@ internal sealed record RecoveryPlan(
         foreach (string note in plan.Notes)
         {
             output.Say(note);
+        }
+
+        if (plan.Undo is { } undo)
+        {
+            output.Say(
+                $"The former contents stay for {SnapshotRecord.UndoDays} days. To get them back, detach " +
+                "the volumes or stop their service, and run:" +
+                string.Concat(undo.Select(words => $"\n  qublk snapshot rollback {words}")));
         }
 
         if (plan.Lost.Count > 0)

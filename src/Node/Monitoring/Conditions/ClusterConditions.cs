@@ -51,8 +51,8 @@ internal static class ClusterConditions
         foreach (VolumeRecord volume in state.Volumes)
         {
             var condition = new Condition(EventKinds.BackupOverdue, volume.Name);
-            IReadOnlyList<VolumeRecord> each = volume.ByBackupSchedule(state);
-            if (each.FirstOrDefault(one => ScheduleRules.IsOverdue(one, nowMs))?.BackupSchedule is { } late)
+            IReadOnlyList<ScheduledBackup> each = volume.ScheduledBackups(state);
+            if (each.FirstOrDefault(one => one.IsOverdue(nowMs))?.Schedule is { } late)
             {
                 yield return new ConditionObservation(
                     condition, true, $"volume {volume.Name} has had no good backup for " +
@@ -66,8 +66,7 @@ internal static class ClusterConditions
             }
 
             condition = new Condition(EventKinds.BackupStranded, volume.Name);
-            if (each.Select(one => one.BackupSchedule!)
-                .FirstOrDefault(one => ScheduleRules.IsStranded(one, state))
+            if (each.Select(one => one.Schedule).FirstOrDefault(one => ScheduleRules.IsStranded(one, state))
                 is { } schedule)
             {
                 yield return new ConditionObservation(condition, true,

@@ -41,8 +41,7 @@ internal static class ClusterSamples
                 facts.Record.Replicas.Count(replica => facts.Record.IsExcluded(replica.Id)));
         }
 
-        if (facts.Record is { BackupSchedule: not null } or { Backups.LastGood: not null } ||
-            facts.NamedBackups.Count > 0)
+        if (facts.Backups.Count > 0 || facts.Record.Backups?.LastGood is not null)
         {
             BackupResultRecord? good = facts.Record.Backups?.UnlessLost(facts.Record.Backups.LastGood);
             yield return new(MetricCatalog.BackupSuccess, [volume], (good?.AtMs ?? 0) / 1000.0);

@@ -121,7 +121,7 @@ internal sealed class OutageRules(string self, EventSeverity least)
         if (kind == EventKinds.BackupMoved || kind == EventKinds.BackupOverdue)
         {
             return isHost || kind == EventKinds.BackupMoved ||
-                volume.ByBackupSchedule(state).Any(one => one.BackupSchedule!.Node == node.Id);
+                volume.ScheduledBackups(state).Any(one => one.Schedule.Node == node.Id);
         }
 
         if (kind == EventKinds.Failover || kind == EventKinds.TakenOver || kind == EventKinds.Released)

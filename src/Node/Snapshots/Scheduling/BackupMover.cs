@@ -27,14 +27,25 @@ internal sealed class BackupMover(RunningNode node, TimeProvider time)
     public static async Task<bool> CanRunAsync(
         BackupProbe probe, TimeProvider time, CancellationToken ended) =>
         probe.Schedule is var schedule && ScheduleRules.ProblemOf(schedule) is null &&
-        probe.Backup is not ['-', ..] &&
+        (schedule.TimeZone is null || TimeZoneInfo.TryFindSystemTimeZoneById(schedule.TimeZone, out _)) &&
+        (probe.Backup is null || !probe.Backup.Contains("..", StringComparison.Ordinal)) &&
         ((string?[])[schedule.NamingKeyFile, schedule.Trial?.RestoreKeyFile, schedule.Trial?.CheckProgram])
             .All(path => path is null || File.Exists(path)) &&
-        await ChildCommand.RunAsync(BackupLines.Probe(schedule, probe.Backup), time, ended) is null;
+        await BackupChild.RunAsync(
+            new(BackupOrderKind.Probe, schedule) { Backup = probe.Backup }, _ => { }, time, ended)
+            is { Problem: null };
 
     public async Task LookAsync(CancellationToken ending)
     {
         ClusterState state = node.Metadata.IsLeader ? node.Metadata.State : ClusterState.Empty;
+        foreach (JobRecord job in state.Jobs.Where(one => one.BackupNode is { } id && IsGone(state.Node(id))))
+        {
+            var end =
+                new EndJobStep(job.Id, 0, $"node {job.Subject} is lost or removed", (int)ExitCode.Failure);
+            _ = await node.Metadata.ExecuteAsync(
+                end with { AtMs = time.GetUtcNow().ToUnixTimeMilliseconds() }, ending);
+        }
+
         _offered = state.Volumes.Select(volume => ((string?)volume.Id, volume.BackupSchedule))
             .Concat(state.Schedules.Select(named => ((string?)null, named.Backups)))
             .Where(one => one.Item2 is { } schedule && !Stays(state.Node(schedule.Node)))
@@ -57,17 +68,18 @@ internal sealed class BackupMover(RunningNode node, TimeProvider time)
         }
     }
 
-    private bool Stays(NodeRecord? one) =>
-        one is { IsMember: true, IsWitness: false, Standing: not NodeStanding.Draining } &&
-        (one.Maintenance is not null || !node.Control.IsLost(one.Id));
+    private bool IsGone(NodeRecord? one) =>
+        one is not { IsMember: true, IsWitness: false } ||
+        (one.Maintenance is null && node.Control.IsLost(one.Id));
+
+    private bool Stays(NodeRecord? one) => !IsGone(one) && one!.Standing != NodeStanding.Draining;
 
     private async Task<NodeRecord?> NextNodeAsync(
         ClusterState state, BackupScheduleRecord schedule, CancellationToken ending)
     {
-        string? last = state.Volumes.SelectMany(volume => volume.ByBackupSchedule(state))
-            .Where(one => one.BackupSchedule is { } its &&
-                (its.Name, its.Node) == (schedule.Name, schedule.Node))
-            .Select(ScheduleRules.LastGoodOf).Where(good => good?.Repository == schedule.Repository)
+        string? last = state.Volumes.SelectMany(volume => volume.ScheduledBackups(state))
+            .Where(one => (one.Schedule.Name, one.Schedule.Node) == (schedule.Name, schedule.Node))
+            .Select(one => one.LastGood).Where(good => good?.Repository == schedule.Repository)
             .MaxBy(good => good!.AtMs)?.Id;
         foreach (NodeRecord other in state.Nodes.Where(one => one.TakesData && Stays(one)))
         {

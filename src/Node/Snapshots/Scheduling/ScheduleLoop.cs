@@ -45,9 +45,11 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
         RunningNode node = host.Required;
         void Publish(ControlNote note) => node.Services.Tell(note.Subject, note.Kind, note.Text);
         var backups = new BackupSchedulerContext(
-            host.Settings.AdminSocket,
+            node.Identity.Node,
             () => [.. node.Services.Replicas.Disks.All.Select(TrialScratch.On).OfType<TrialScratch>()],
-            (line, over) => ChildCommand.RunAsync(line, time, over), Publish);
+            (order, tell, over) =>
+                BackupChild.RunAsync(order with { Socket = host.Settings.AdminSocket }, tell, time, over),
+            Publish, progress => node.Work.Backup = progress);
         var loop = new ScheduleLoop(node.Metadata, node.Services.Log, time);
         var mover = new BackupMover(node, time);
         await Task.WhenAll(
@@ -58,16 +60,17 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
                     return [];
                 },
                 ending),
-            loop.RunAsync(new BackupScheduler(node.Metadata, backups, time), node.Identity.Node, ending));
+            loop.RunAsync(backups, ending));
     }
 
     private async Task RunAsync(SnapshotScheduler scheduler, Func<bool> isLeader, CancellationToken ending)
     {
-        static ScheduledVolume[] Scheduled(ClusterState state) =>
+        static VolumeRecord[] Scheduled(ClusterState state) =>
+            [.. state.Volumes.Where(volume => IsUsable(volume) && volume.RetentionRules(state).Count > 0)];
+        static ScheduledVolume[][] MomentsOf(ClusterState state) =>
         [
-            .. state.Volumes.Where(IsUsable)
-                .Select(volume => new ScheduledVolume(volume.Name, volume.Id, volume.RetentionRules(state)))
-                .Where(volume => volume.Rules.Count > 0),
+            .. Moments.OfSnapshots(Scheduled(state), state).Select(moment => Array.ConvertAll(
+                moment, volume => new ScheduledVolume(volume.Name, volume.Id, volume.RetentionRules(state)))),
         ];
         await RepeatAsync(
             async () =>
@@ -75,7 +78,7 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
                 // A new leader's copy may lack the last change, and a deposed one's is old.
                 await scheduler.LookAsync(
                     isLeader() && Scheduled(metadata.State).Length > 0
-                        ? Scheduled(await metadata.ReadAsync(ending)) : [],
+                        ? MomentsOf(await metadata.ReadAsync(ending)) : [],
                     ending);
                 return scheduler.Running;
             },
@@ -83,11 +86,9 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
         await Task.WhenAll(scheduler.Running).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    /// <summary>Runs the backup schedules that name a node.</summary>
-    private Task RunAsync(BackupScheduler scheduler, uint node, CancellationToken ending)
+    private Task RunAsync(BackupSchedulerContext context, CancellationToken ending)
     {
-        (VolumeRecord Volume, BackupWork Work)? NextIn(ClusterState state) =>
-            scheduler.NextOf(BackupGroups.OfNode(state, node));
+        var scheduler = new BackupScheduler(metadata, context, time);
         bool isFirst = true;
         return RepeatAsync(
             async () =>
@@ -95,16 +96,10 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
                 if (isFirst)
                 {
                     isFirst = false;
-                    scheduler.ClearScratch();
+                    context.ClearScratch();
                 }
 
-                // After a restart, this node's copy may still have a schedule that was cleared meanwhile.
-                if (NextIn(metadata.State) is not null &&
-                    NextIn(await metadata.ReadAsync(ending)) is var (volume, work))
-                {
-                    await scheduler.WorkAsync(volume, work, ending);
-                }
-
+                _ = await scheduler.WorkAsync(ending);
                 return [];
             },
             ending);

@@ -7,7 +7,7 @@ using Ublk.Node.Operations;
 namespace Ublk.Node.Snapshots.Scheduling;
 
 /// <summary>Keeps schedules and the results of backups in the metadata, behind the version gate.</summary>
-internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
+internal sealed class ScheduleService(ClusterAccess cluster, JobRegistry jobs, TimeProvider time)
 {
     private long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
 
@@ -23,6 +23,7 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
             SnapshotApi.UnscheduleBackups, call => ScheduleBackupsAsync(call.Volume, null, call.Ended));
         routes.Map(
             SnapshotApi.RecordBackup, (call, request) => RecordBackupAsync(call.Volume, request, call.Ended));
+        routes.Map(SnapshotApi.RunBackupSchedule, (call, request) => RunAsync(request, call.Ended));
         routes.Map(SnapshotApi.Schedules, async call =>
         {
             (ClusterState state, _) = await cluster.NewestAsync(call.Ended);
@@ -60,10 +61,12 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
     }
 
     public Task<VolumeView> RecordBackupAsync(
-        string volume, BackupOutcome result, CancellationToken cancellationToken)
-    {
-        long nowMs = NowMs;
+        string volume, BackupOutcome result, CancellationToken cancellationToken) =>
+        ChangeAsync(volume, record => CommandOf(record, result, NowMs), cancellationToken);
 
+    /// <summary>The command that records a client's result; null if there is nothing to record.</summary>
+    public static RecordBackup? CommandOf(VolumeRecord volume, BackupOutcome result, long nowMs)
+    {
         // A client's clock that is ahead must not hide that backups are overdue.
         var made = new BackupResultRecord(
             Math.Min(result.At?.ToUnixTimeMilliseconds() ?? nowMs, nowMs), result.Repository)
@@ -73,18 +76,23 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
         BackupWork work = result.IsTrial ? BackupWork.Trial : BackupWork.Backup;
 
         // The backup of an old snapshot does not make the last good backup older.
-        bool IsOutdone(VolumeRecord record) => work == BackupWork.Backup && made.Problem is null &&
-            record.Backups?.LastGood is { } good && good.AtMs > made.AtMs && good.AtMs <= nowMs;
-        BackupResultRecord For(VolumeRecord record) =>
-            work == BackupWork.Trial || made.Problem is null || made.Id is not null ? made : made with
+        if (work == BackupWork.Backup && made.Problem is null &&
+            volume.Backups?.LastGood is { } good && good.AtMs > made.AtMs && good.AtMs <= nowMs)
+        {
+            return null;
+        }
+
+        // A backup that is lost stays so when the next one fails.
+        if (work == BackupWork.Backup && made is { Problem: not null, Id: null })
+        {
+            made = made with
             {
-                Id = (record.NamedBackups?.Values ?? []).Append(record.Backups)
+                Id = (volume.NamedBackups?.Values ?? []).Append(volume.Backups)
                     .Select(history => history?.LostIn(made.Repository)).FirstOrDefault(id => id is not null),
             };
-        return ChangeAsync(
-            volume,
-            record => IsOutdone(record) ? null : new RecordBackup(volume, record.Id, work, For(record)),
-            cancellationToken);
+        }
+
+        return new(volume.Name, volume.Id, work, made);
     }
 
     private static NamedSchedule ViewOf(ScheduleRecord schedule, ClusterState state) =>
@@ -92,6 +100,31 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
         {
             Matches = [.. state.Volumes.Where(schedule.AppliesTo).Select(volume => volume.Name)],
         };
+
+    private static CommandException NoOwnSchedule(VolumeRecord volume, ClusterState state) => new(
+        ExitCode.NotFound, $"volume {volume.Name} has no backup schedule of its own",
+        volume.ScheduledBackups(state) is [var named, ..]
+            ? $"to run its named one: qublk backup schedule run --name {named.Schedule.Name}"
+            : "see 'qublk backup schedule set --help'");
+
+    private async Task<JobView> RunAsync(BackupRunRequest request, CancellationToken ended)
+    {
+        ClusterState state = await cluster.Metadata.ReadAsync(ended);
+        VolumeRecord? owner = request.Volume is { } volume ? ClusterAccess.VolumeIn(state, volume) : null;
+        BackupScheduleRecord schedule = owner is not null
+            ? owner.BackupSchedule ?? throw NoOwnSchedule(owner, state)
+            : state.Schedules.FirstOrDefault(one => one.Is(request.Schedule!, isOfBackups: true))?.Backups ??
+                throw new CommandException(ExitCode.NotFound, ScheduleRules.Unknown(request.Schedule!, true));
+        string what = owner is null ? $"schedule {schedule.Name}" : $"volume {owner.Name}";
+        var step = new JobStep(JobStepKind.Backup, "")
+        {
+            Node = schedule.Node, Schedule = schedule.Name, ScheduleOwner = owner?.Id,
+        };
+        return await jobs.BeginAsync(
+            JobRecord.Of(
+                JobKind.Backup, ScheduleRules.NodeNameOf(schedule, state), $"backup of {what}", [step]),
+            ended);
+    }
 
     private async Task<NamedSchedule> SetAsync(AdminCall call, NamedSchedule request)
     {
@@ -147,6 +180,13 @@ internal sealed class ScheduleService(ClusterAccess cluster, TimeProvider time)
             throw new CommandException(ExitCode.Usage,
                 "a backup schedule is set on the node that runs it",
                 $"this is node {cluster.Node.Identity.Name}, so run the command on node {node}");
+        }
+
+        if (schedule.TimeZone is { } zone && !TimeZoneInfo.TryFindSystemTimeZoneById(zone, out _))
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"node {cluster.Node.Identity.Name} knows no time zone {zone}",
+                "see 'timedatectl list-timezones', or install the package tzdata");
         }
 
         cluster.RequireDataNode("it runs no backups");

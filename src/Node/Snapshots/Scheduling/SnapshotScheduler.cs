@@ -10,12 +10,12 @@ internal sealed record ScheduledVolume(string Name, string Id, IReadOnlyList<Ret
 
 /// <summary>What scheduled snapshots need of the cluster.</summary>
 /// <param name="ListAsync">Lists a volume's scheduled snapshots.</param>
-/// <param name="TakeAsync">Takes a snapshot that is marked as scheduled.</param>
+/// <param name="TakeAsync">Takes scheduled snapshots of one name and one moment, of these volumes.</param>
 /// <param name="ExpireAsync">Deletes a volume's snapshot, unless somebody reads it.</param>
 /// <param name="Tell">Publishes an event.</param>
 internal sealed record SnapshotSchedulerContext(
     Func<string, CancellationToken, Task<IReadOnlyList<ScheduledSnapshot>>> ListAsync,
-    Func<string, ScheduledSnapshot, CancellationToken, Task> TakeAsync,
+    Func<IReadOnlyDictionary<string, ScheduledSnapshot>, CancellationToken, Task> TakeAsync,
     Func<string, string, CancellationToken, Task> ExpireAsync, Action<ControlNote> Tell);
 
 /// <summary>
@@ -28,27 +28,29 @@ internal sealed class SnapshotScheduler(SnapshotSchedulerContext context, TimePr
     private const int MaxRunning = 2;
 
     private readonly Dictionary<string, SnapshotRound> _rounds = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, Task<SnapshotRound>> _running = new(StringComparer.Ordinal);
-    private volatile IReadOnlyList<ScheduledVolume> _latest = [];
+    private readonly List<(Member[] Members, Task Work)> _running = [];
+    private volatile ScheduledVolume[] _latest = [];
 
     /// <summary>The rounds that are running.</summary>
-    public IEnumerable<Task> Running => _running.Values;
+    public IEnumerable<Task> Running => _running.Select(one => one.Work);
 
     /// <summary>Notes the rounds that have ended, and starts the due ones. One caller at a time.</summary>
-    /// <param name="volumes">The volumes whose schedules this node runs now.</param>
+    /// <param name="moments">
+    /// The volumes whose schedules this node runs now, as they are cut together.
+    /// </param>
     /// <param name="ending">Stops the rounds.</param>
-    public async Task LookAsync(IReadOnlyList<ScheduledVolume> volumes, CancellationToken ending)
+    public async Task LookAsync(IReadOnlyList<ScheduledVolume[]> moments, CancellationToken ending)
     {
-        _latest = volumes;
-        foreach ((string id, Task<SnapshotRound> round) in
-            _running.Where(one => one.Value.IsCompleted).ToArray())
+        _latest = [.. moments.SelectMany(moment => moment)];
+        foreach (var ended in _running.FindAll(one => one.Work.IsCompleted))
         {
-            _ = _running.Remove(id);
-            _rounds[id] = await round;
+            _ = _running.Remove(ended);
+            await ended.Work;
+            Array.ForEach(ended.Members, member => _rounds[member.Volume.Id] = member.Round);
         }
 
         foreach (string id in
-            _rounds.Keys.Except(volumes.Select(one => one.Id), StringComparer.Ordinal).ToArray())
+            _rounds.Keys.Except(_latest.Select(one => one.Id), StringComparer.Ordinal).ToArray())
         {
             _ = _rounds.Remove(id);
         }
@@ -56,75 +58,142 @@ internal sealed class SnapshotScheduler(SnapshotSchedulerContext context, TimePr
         // Longest wait first, so that slow volumes cannot keep the others waiting for ever.
         DateTimeOffset now = time.GetUtcNow();
         SnapshotRound? LastOf(ScheduledVolume volume) => _rounds.GetValueOrDefault(volume.Id);
-        foreach (ScheduledVolume volume in volumes
-            .Where(one => !_running.ContainsKey(one.Id) &&
-                LastOf(one)?.IsOver(one.Rules, now) != false)
-            .OrderBy(one => LastOf(one)?.At).Take(MaxRunning - _running.Count).ToArray())
+        HashSet<string> busy = [.. _running.SelectMany(one => one.Members, (_, member) => member.Volume.Id)];
+        foreach (ScheduledVolume[] due in moments.Where(moment => !moment.Any(one => busy.Contains(one.Id)))
+            .Select(moment => Array.FindAll(moment, one => LastOf(one)?.IsOver(one.Rules, now) != false))
+            .Where(due => due is not []).OrderBy(due => LastOf(due[0])?.At)
+            .Take(MaxRunning - _running.Count).ToArray())
         {
-            _running[volume.Id] = RoundAsync(volume, LastOf(volume), now, ending);
+            Member[] members = Array.ConvertAll(due, one => new Member(one, LastOf(one), now));
+            _running.Add((members, RoundAsync(members, now, ending)));
         }
     }
 
-    private async Task<SnapshotRound> RoundAsync(
-        ScheduledVolume volume, SnapshotRound? last, DateTimeOffset now, CancellationToken ending)
+    private async Task RoundAsync(Member[] members, DateTimeOffset now, CancellationToken ending)
     {
-        bool isServed = last?.HasServed(volume.Rules, now) == true;
-        string? problem = null;
+        foreach (Member member in members)
+        {
+            member.Failure = await TryAsync(
+                async () => member.Known = [.. await context.ListAsync(member.Volume.Name, ending)], ending);
+        }
+
+        Member[] listed = Array.FindAll(members, member => member.Failure is null);
+        foreach (Member member in listed)
+        {
+            member.IsServed |= !member.Timetable.IsDue;
+        }
+
+        // Snapshots of different moments get different names.
+        HashSet<string> taken = [.. listed.SelectMany(member => member.Known).Select(one => one.Name)];
+        string NextName() => SnapshotRecord.FreeName(
+            ScheduledSnapshot.Prefix, now.ToUniversalTime(), name => !taken.Add(name));
+        Member[] due = Array.FindAll(listed, member => !member.IsServed);
+        string? apart = due.Length > 1 ? await TakeAsync(due, NextName(), ending) : null;
+
+        // One volume that cannot be cut must not leave the others without snapshots.
+        foreach (Member member in due.Where(member => !member.IsServed))
+        {
+            member.Failure = await TakeAsync([member], NextName(), ending);
+            member.Apart = apart;
+        }
+
+        // Also after a failure: it may be space that is missing.
+        foreach (Member member in listed)
+        {
+            string? failure = await TryAsync(() => ExpireAsync(member, ending), ending);
+            member.Failure ??= failure;
+        }
+
+        Array.ForEach(members, Tell);
+    }
+
+    // Returns why it has failed, or null.
+    private static async Task<string?> TryAsync(Func<Task> work, CancellationToken ending)
+    {
         try
         {
-            List<ScheduledSnapshot> known = [.. await context.ListAsync(volume.Name, ending)];
-            var timetable = new SnapshotTimetable(volume.Rules, known, now);
-            try
-            {
-                if (!isServed && timetable.IsDue)
-                {
-                    ScheduledSnapshot next = timetable.Next();
-                    await context.TakeAsync(volume.Name, next, ending);
-                    known.Add(next);
-                }
-
-                isServed = true;
-            }
-            finally
-            {
-                // Also after a failure: it may be space that is missing.
-                await ExpireAsync(volume, new SnapshotTimetable(volume.Rules, known, now).Expired(), ending);
-            }
+            await work();
+            return null;
         }
         catch (Exception failure) when (!ending.IsCancellationRequested)
         {
-            problem = isServed ? $"old snapshots of volume {volume.Name} were not deleted: {failure.Message}"
-                : $"the scheduled snapshot of volume {volume.Name} was not taken: {failure.Message}";
+            return failure.Message;
         }
+    }
 
-        if (problem is not null != last is { Failures: > 0 })
+    private Task<string?> TakeAsync(Member[] members, string name, CancellationToken ending) => TryAsync(
+        async () =>
         {
-            context.Tell(problem is not null
-                ? new ControlNote(EventKinds.SnapshotMissed, volume.Name, problem)
-                : new ControlNote(EventKinds.SnapshotResumed, volume.Name,
-                    $"the snapshot schedule of volume {volume.Name} works again"));
-        }
+            Dictionary<string, ScheduledSnapshot> next = members.ToDictionary(
+                one => one.Volume.Name, one => one.Timetable.Next() with { Name = name },
+                StringComparer.Ordinal);
+            await context.TakeAsync(next, ending);
+            foreach (Member member in members)
+            {
+                member.Known.Add(next[member.Volume.Name]);
+                member.IsServed = true;
+            }
+        },
+        ending);
 
-        return new(volume.Rules, now, isServed, problem is null ? 0 : (last?.Failures ?? 0) + 1);
+    private void Tell(Member member)
+    {
+        string volume = member.Volume.Name;
+        if (member.Problem is not null != member.Last is { Failures: > 0 })
+        {
+            context.Tell(member.Problem is { } problem ? new(EventKinds.SnapshotMissed, volume, problem)
+                : new(EventKinds.SnapshotResumed, volume,
+                    $"the snapshot schedule of volume {volume} works again"));
+        }
     }
 
     // A copy may take hours, and rules that were withdrawn meanwhile must delete nothing.
     private bool IsCurrent(ScheduledVolume volume) => _latest.Any(
         one => (one.Name, one.Id) == (volume.Name, volume.Id) && one.Rules.SequenceEqual(volume.Rules));
 
-    private async Task ExpireAsync(
-        ScheduledVolume volume, IReadOnlyList<ScheduledSnapshot> expired, CancellationToken ending)
+    private async Task ExpireAsync(Member member, CancellationToken ending)
     {
-        foreach (ScheduledSnapshot one in expired.TakeWhile(_ => IsCurrent(volume)))
+        foreach (ScheduledSnapshot one in member.Timetable.Expired().TakeWhile(_ => IsCurrent(member.Volume)))
         {
             try
             {
-                await context.ExpireAsync(volume.Name, one.Name, ending);
+                await context.ExpireAsync(member.Volume.Name, one.Name, ending);
             }
             catch (CommandException kept) when (kept.Code is ExitCode.NotFound or ExitCode.Busy)
             {
                 // It is gone already, or somebody reads it; a later round sees to that.
             }
         }
+    }
+
+    /// <summary>One volume during a round.</summary>
+    private sealed class Member(ScheduledVolume volume, SnapshotRound? last, DateTimeOffset now)
+    {
+        public ScheduledVolume Volume => volume;
+
+        public SnapshotRound? Last { get; } = last;
+
+        public List<ScheduledSnapshot> Known { get; set; } = [];
+
+        public bool IsServed { get; set; } = last?.HasServed(volume.Rules, now) == true;
+
+        public string? Failure { get; set; }
+
+        /// <summary>Why it was not cut with the others; null if it was.</summary>
+        public string? Apart { get; set; }
+
+        public SnapshotTimetable Timetable => new(volume.Rules, Known, now);
+
+        public SnapshotRound Round =>
+            new(volume.Rules, now, IsServed, Problem is null ? 0 : (Last?.Failures ?? 0) + 1);
+
+        public string? Problem => (Failure, IsServed, Apart) switch
+        {
+            ({ }, true, _) => $"old snapshots of volume {volume.Name} were not deleted: {Failure}",
+            ({ }, false, _) => $"the scheduled snapshot of volume {volume.Name} was not taken: {Failure}",
+            (_, _, { }) => $"the scheduled snapshot of volume {volume.Name} is not of one moment with " +
+                $"the others: {Apart}",
+            _ => null,
+        };
     }
 }

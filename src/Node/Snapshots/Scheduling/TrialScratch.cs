@@ -33,11 +33,11 @@ internal sealed record TrialScratch(string Disk, string Folder, long SpareBytes,
     /// </summary>
     /// <returns>Why there is none; null if there is one.</returns>
     public static string? TryChoose(
-        IReadOnlyList<TrialScratch> places, VolumeRecord[] group, out string? folder)
+        IReadOnlyList<TrialScratch> places, ScheduledBackup[] group, out string? folder)
     {
-        BackupScheduleRecord schedule = group[0].BackupSchedule!;
+        BackupScheduleRecord schedule = group[0].Schedule;
         bool IsBesideReplicas(TrialScratch place) => Array.TrueForAll(
-            group, volume => volume.Replicas.Any(replica => replica.IsOn(schedule.Node, place.Disk)));
+            group, one => one.Volume.Replicas.Any(replica => replica.IsOn(schedule.Node, place.Disk)));
         TrialScratch[] safe = [.. places.Where(place => place.IsEncrypted || IsBesideReplicas(place))];
         if (safe is [] && schedule.NamingKeyFile is null &&
             !(Path.IsPathRooted(schedule.Repository) && EncryptedDevice.Holds(schedule.Repository)))
@@ -45,7 +45,7 @@ internal sealed record TrialScratch(string Disk, string Folder, long SpareBytes,
             safe = [.. places];
         }
 
-        long sizeBytes = group.Sum(one => one.Configuration.SizeBytes);
+        long sizeBytes = group.Sum(one => one.Volume.Configuration.SizeBytes);
         folder = safe.Where(place => place.SpareBytes >= sizeBytes)
             .OrderByDescending(place => place.IsEncrypted).ThenByDescending(place => place.SpareBytes)
             .FirstOrDefault()?.Folder;

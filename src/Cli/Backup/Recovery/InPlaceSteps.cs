@@ -1,0 +1,117 @@
+using Ublk.Backups;
+using Ublk.Cli.Apply;
+using Ublk.Cli.Service;
+using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
+using Ublk.Wire.Blocks;
+
+namespace Ublk.Cli.Backup.Recovery;
+
+/// <summary>
+/// Plans the restore of existing volumes, between the stop and the start of their services.
+/// </summary>
+/// <param name="volumes">The cluster's volumes.</param>
+internal sealed class InPlaceSteps(
+    AdminSession session, RefillRun refill, IReadOnlyList<VolumeView> volumes, bool skipsUndo)
+{
+    /// <summary>What the operator should know about the plan.</summary>
+    public List<string> Notes { get; } = [];
+
+    /// <param name="created">The steps of those volumes that do not exist any more.</param>
+    /// <exception cref="CommandException">A volume cannot take its backup.</exception>
+    public async Task<List<RecoveryStep>> PlanAsync(Manifest[] backups, IEnumerable<RecoveryStep> created)
+    {
+        Array.ForEach(backups, RequireFit);
+        List<RecoveryStep> stops = [], starts = [];
+        foreach (IGrouping<string?, Manifest> own in backups
+            .GroupBy(one => VolumeOf(one).Service, StringComparer.Ordinal).Where(own => own.Key is not null))
+        {
+            ServiceView service =
+                await session.Cluster.CallAsync(ServiceApi.Service.For(own.Key!), session.Ended);
+            stops.AddRange(service.Node is null ? [] : [Step(service, "stop", ServiceApi.StopService)]);
+            if (WhyStopped(service, [.. own]) is { } why)
+            {
+                Notes.Add(
+                    $"Service {service.Name} stays stopped, because {why}. To start it: qublk service " +
+                    $"start {service.Name}");
+                continue;
+            }
+
+            starts.Add(Step(service, "start", ServiceApi.StartService) with
+            {
+                Needs = [.. own.Select(one => one.Source.Volume)],
+            });
+        }
+
+        Manifest[][] moments =
+        [
+            .. backups.GroupBy(one => one.Source.TakenAt)
+                .SelectMany(same => same.Chunk(SnapshotRequest.MaxVolumes)),
+        ];
+        Notes.AddRange(moments.Length < 2 ? [] : ["These backups are not of one moment."]);
+        Notes.Add(skipsUndo ? "The present contents will be lost."
+            : "The present contents will be replaced, after a snapshot of them is taken.");
+        return [.. stops, .. moments.SelectMany(StepsOf), .. created, .. starts];
+    }
+
+    private VolumeView VolumeOf(Manifest backup) => volumes.First(one => one.Name == backup.Source.Volume);
+
+    // An interrupted restore has left its service stopped.
+    private string? WhyStopped(ServiceView service, Manifest[] own)
+    {
+        if (own.Length < service.Volumes.Count || own.DistinctBy(one => one.Source.TakenAt).Count() > 1)
+        {
+            return "its volumes will not be of one moment";
+        }
+
+        return service.Node is not null || own.Any(one => VolumeOf(one).Restore?.IsOfBackup == true)
+            ? null : "it does not run now";
+    }
+
+    private void RequireFit(Manifest backup)
+    {
+        VolumeView volume = VolumeOf(backup);
+        if (volume is { Attachment: { } attachment, Service: null } && !attachment.IsOfJob())
+        {
+            throw new CommandException(ExitCode.Busy,
+                $"volume {volume.Name} is attached to node {attachment.Node}; nothing was done",
+                $"stop what uses it, and run: qublk volume detach {volume.Name}");
+        }
+
+        if (backup.BlockBytes != volume.BlockBytes)
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"{backup.Id} has blocks of {backup.BlockBytes} bytes, but the volume of {volume.BlockBytes}",
+                "restore beside it, with --suffix in place of --in-place");
+        }
+
+        if (backup.SizeBytes > volume.SizeBytes)
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"{backup.Id} has {ByteSize.Exact(backup.SizeBytes)}, which is more than the volume",
+                $"grow that first: qublk volume resize {volume.Name} {backup.SizeBytes}");
+        }
+    }
+
+    private IEnumerable<RecoveryStep> StepsOf(Manifest[] moment)
+    {
+        Task? restoring = null;
+        return moment.Select(backup =>
+            new RecoveryStep("volume", backup.Source.Volume, $"{backup.Id}, in place", RecoveryStep.Planned)
+            {
+                RunAsync = () => restoring ??= refill.RunAsync(moment, skipsUndo),
+            });
+    }
+
+    private RecoveryStep Step(ServiceView service, string verb, Endpoint<ServiceMove, ServiceView> change) =>
+        new("service", service.Name, verb, RecoveryStep.Planned)
+        {
+            RunAsync = async () =>
+            {
+                using var wait = new CommandWait(session);
+                _ = await ServiceCommands.SettleAsync(
+                    session, wait,
+                    await session.Cluster.CallAsync(change.For(service.Name), new(), session.Ended));
+            },
+        };
+}

@@ -1,0 +1,151 @@
+using Ublk.Backups;
+using Ublk.Common;
+using Ublk.ControlPlane.Client;
+using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Metadata;
+using Ublk.Uring;
+
+namespace Ublk.Cli.Backup;
+
+/// <summary>One use of a repository, by an operator's command or by a schedule.</summary>
+/// <param name="ended">Cancelled by a signal.</param>
+internal abstract class RepositoryAccess(TimeProvider time, CancellationToken ended)
+{
+    private static readonly TimeSpan s_recordLimit = TimeSpan.FromSeconds(20);
+
+    public TimeProvider Time => time;
+
+    public CancellationToken Ended => ended;
+
+    /// <summary>The repository as its operator has named it.</summary>
+    public abstract string Address { get; }
+
+    /// <summary>The same as words of a command.</summary>
+    public string Word => ShellWord.Quote(Address) +
+        (CredentialsFile is { } file ? $" --credentials-file {ShellWord.Quote(file)}" : "");
+
+    protected abstract string? CredentialsFile { get; }
+
+    /// <summary>A new client of the daemon.</summary>
+    public abstract AdminClient Connect();
+
+    /// <summary>A remark for people.</summary>
+    public abstract void Remark(string text);
+
+    public virtual IObjectStore OpenStore() => ObjectStores.Open(Address, CredentialsFile, Time);
+
+    public Task<BackupRepository> OpenAsync() => OpenAsync(OpenStore());
+
+    public async Task<BackupRepository> OpenAsync(IObjectStore store)
+    {
+        try
+        {
+            return await BackupRepository.OpenAsync(store, Ended);
+        }
+        catch (CommandException missing) when (missing.Code == ExitCode.NotFound && !Path.Exists(Address) &&
+            !Address.Contains('/', StringComparison.Ordinal))
+        {
+            throw new CommandException(missing.Code,
+                $"there is no repository '{Address}' here",
+                "the repository comes first, then the volume, and 'qublk backup init REPO' makes one");
+        }
+    }
+
+    /// <summary>Does work, and shows its progress.</summary>
+    public Task<T> AttendAsync<T>(
+        string title, BackupRepository repository, Func<Attendance, Task<T>> work) =>
+        WatchAsync(title, attendance =>
+        {
+            foreach (string flaw in repository.Flaws)
+            {
+                attendance.Warn(flaw);
+            }
+
+            return work(attendance);
+        });
+
+    /// <summary>Does work under a lock, and shows its progress.</summary>
+    public Task<T> AttendAsync<T>(
+        string title, BackupRepository repository, LockKind kind,
+        Func<Attendance, RepositoryLock, Task<T>> work) =>
+        AttendAsync(title, repository, async attendance =>
+        {
+            RepositoryLock held = await RepositoryLock.TakeAsync(repository.Store, kind, attendance, Ended);
+            await using (held)
+            {
+                return await work(attendance, held);
+            }
+        });
+
+    /// <inheritdoc cref="RecordLossesAsync"/>
+    public Task RecordDamageAsync(string repository, IReadOnlyList<string> backups) =>
+        RecordLossesAsync(repository, backups, "is damaged");
+
+    /// <summary>The same if a failure is that of a damaged backup.</summary>
+    public async Task RecordDamageAsync(Exception failure)
+    {
+        if (failure is DamageException { Loss: var (repository, backup) })
+        {
+            await RecordDamageAsync(repository, [backup]);
+        }
+    }
+
+    /// <summary>
+    /// Tells the cluster, if one answers, which of the backups that it shows as the last good ones are lost.
+    /// </summary>
+    /// <param name="how">Follows a backup's name.</param>
+    public async Task RecordLossesAsync(string repository, IReadOnlyList<string> backups, string how)
+    {
+        if (backups is [])
+        {
+            return;
+        }
+
+        using var limit = new CancellationTokenSource(s_recordLimit, Time);
+        try
+        {
+            using AdminClient cluster = Connect();
+            foreach (VolumeView volume in await cluster.CallAsync(VolumeApi.Volumes, limit.Token))
+            {
+                if (BackupTables.GoodOnesOf(volume).FirstOrDefault(
+                    good => good.Repository == repository &&
+                    backups.Contains(good.Backup, StringComparer.Ordinal)) is { Backup: var lost })
+                {
+                    _ = await RecordAsync(cluster, volume.Name, new BackupOutcome
+                    {
+                        Repository = repository, Backup = lost, Problem = $"backup {lost} {how}",
+                    });
+                }
+            }
+        }
+        catch (Exception failure)
+            when (failure is CommandException or IOException or OperationCanceledException)
+        {
+            // These commands need no cluster.
+        }
+    }
+
+    /// <summary>
+    /// Tells the cluster how it went, for 'qublk status'; returns why that has failed, or null.
+    /// </summary>
+    public async Task<string?> RecordAsync(AdminClient cluster, string volume, BackupOutcome outcome)
+    {
+        using var limit = new CancellationTokenSource(s_recordLimit, Time);
+        try
+        {
+            _ = await cluster.CallAsync(SnapshotApi.RecordBackup.For(volume), outcome with
+            {
+                Repository = ScheduleRules.Fitted(outcome.Repository),
+                Problem = outcome.Problem is { } problem ? ScheduleRules.Fitted(problem) : null,
+            }, limit.Token);
+            return null;
+        }
+        catch (Exception failure)
+            when (failure is CommandException or IOException or OperationCanceledException)
+        {
+            return failure is OperationCanceledException ? "the daemon did not answer" : failure.Message;
+        }
+    }
+
+    protected abstract Task<T> WatchAsync<T>(string title, Func<Attendance, Task<T>> work);
+}
