@@ -87,8 +87,9 @@ public sealed class BackupJobTests
             (await node.TypeAsync("backup schedule run db")).Done();
             await File.WriteAllTextAsync(
                 file, exported.Replace("keep-last: 2", "keep-last: 1").Replace("yearly: 2", "state: absent"));
-            Assert.Contains(
-                "will delete 2 backups", (await node.TypeAsync($"apply {file} --yes")).Done().Output);
+            Outcome asked = await node.TypeAsync($"apply {file}");
+            Assert.Contains("will delete 1 backup: db/", asked.Output + asked.Error);
+            (await node.TypeAsync($"apply {file} --yes")).Done();
             Assert.Contains("no named", (await node.TypeAsync("snapshot schedule list")).Output);
         });
     }

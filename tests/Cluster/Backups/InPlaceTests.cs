@@ -116,7 +116,9 @@ public sealed class InPlaceTests
             OneNodeRepository repository = await OneNodeRepository.MakeAsync(node);
             _ = await repository.FillAndRunAsync(seed: 1);
             _ = await node.FillAsync("db", 1, seed: 2);
-            (string backup, byte[] bytes) = (await repository.RunAsync(), await node.BytesAsync("db"));
+            string backup = await repository.RunAsync();
+            await node.DoAsync("volume", "detach", "db");
+            byte[] bytes = await node.BytesAsync("db");
             await node.DoAsync("volume", "create", "copy", "--from-backup", $"{repository.Root}:db");
             await node.DoAsync("volume", "attach", "copy", "--nbd", "--wait");
             byte[] changed = [.. await node.FillAsync("copy", 2, seed: 3), .. bytes[(2 * Mebibyte)..]];
@@ -124,7 +126,6 @@ public sealed class InPlaceTests
             Assert.InRange(first.Json.GetProperty("storedBytes").GetInt64(), 2 * Mebibyte, 3 * Mebibyte);
             await repository.HoldsAsync("copy", changed);
 
-            await node.DoAsync("volume", "detach", "db");
             await node.DoAsync("volume", "rename", "db", "former");
             await node.DoAsync("volume", "create", "db", "--size", "8M", "--replicas", "1");
             (await repository.AskAsync("recover", "db", "--in-place", "--yes")).Refused(Missing, backup);

@@ -132,9 +132,12 @@ internal sealed class BackedUpCluster(uint number, string socket, SetClock clock
         }
         catch (KilledException)
         {
-            // The locks of a dead process expire.
-            Array.ForEach(Directory.GetFiles($"{order.Schedule.Repository}/locks"), File.Delete);
             return new("its process was killed");
+        }
+        finally
+        {
+            // A real child's lock ends with its process.
+            Array.ForEach(Directory.GetFiles($"{order.Schedule.Repository}/locks"), File.Delete);
         }
     }
 

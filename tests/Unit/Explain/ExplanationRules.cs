@@ -22,6 +22,7 @@ internal static partial class ExplanationRules
         Verb("systemctl list-jobs"), Verb($"qublk service (explain|move|resume|start) {Name}"),
         Verb($"qublk node (show|rotate|drain|clean) {Name}"),
         Verb($"qublk node maintain {Name} --end"), Verb($"qublk backup schedule show {Name}"),
+        Verb($"qublk backup schedule run (--name )?{Name}"),
         Verb($"qublk volume (show|scrub|detach|delete|add-replica) {Name}"),
         Verb($"qublk volume add-replica {Name} --node {Name} --quorum [0-9]+"),
         Verb($"qublk volume remove-replica {Name} [0-9]+"),
