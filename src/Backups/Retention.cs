@@ -14,14 +14,16 @@ internal readonly record struct Candidate(string Name, VolumeId Volume, bool IsW
 
 /// <summary>
 /// Which backups of a volume stay: the newest ones, and the newest of each of the last hours, days, ISO
-/// weeks, months and years, in UTC. Only periods with a backup count, so nothing expires while no backups are
-/// made.
+/// weeks, months and years. Only periods with a backup count, so nothing expires while no backups are made.
 /// </summary>
 internal sealed record Retention(
     int Last = 0, int Daily = 0, int Weekly = 0, int Monthly = 0, int Hourly = 0, int Yearly = 0)
 {
     /// <summary>How often a schedule makes the backups; null if an operator prunes.</summary>
     public TimeSpan? Interval { get; init; }
+
+    /// <summary>Whose calendar counts.</summary>
+    public TimeZoneInfo Zone { get; init; } = TimeZoneInfo.Utc;
 
     /// <summary>
     /// The backups that stay. None takes the place of a good one if it is not whole, is dated ahead, or is of
@@ -42,7 +44,9 @@ internal sealed record Retention(
     {
         string[] newestFirst = [.. series.OrderByDescending(TimeOf).Select(one => one.Name)];
         IEnumerable<string> Newest(int count, Func<DateTime, (int Year, int Part)> period) =>
-            newestFirst.DistinctBy(name => period(BackupNames.TimeOf(name)!.Value.UtcDateTime)).Take(count);
+            newestFirst.DistinctBy(
+                name => period(TimeZoneInfo.ConvertTime(BackupNames.TimeOf(name)!.Value, Zone).DateTime))
+                .Take(count);
         return newestFirst.Take(Last)
             .Concat(Newest(Hourly, time => (time.Year, (time.DayOfYear * 24) + time.Hour)))
             .Concat(Newest(Yearly, time => (time.Year, 0)))

@@ -176,6 +176,7 @@ async function refill(name: string, block: Buffer) {
     params: { path: { ...path, offset: 0 } }, body: "", bodySerializer: () => block,
     headers: { "Content-Type": "application/octet-stream" },
   }));
+  await ok(() => api.POST("/v1/refills/{fill}/renew", { params: { path } }));
   await ok(() => api.POST("/v1/refills/{fill}/end", { params: { path } }));
 }
 

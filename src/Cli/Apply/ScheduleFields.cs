@@ -97,6 +97,10 @@ internal static class ScheduleFields
     private static int? Count(FileFields fields, string key) =>
         fields.Number(key, ScheduleRules.MaxKept, least: 0) is > 0 and int count ? count : null;
 
+    // A repository is known by its address, so that must be as 'schedule set' stores it.
+    private static string AddressOf(string text) =>
+        (text.StartsWith('/') && !text.Contains('\0') ? Path.GetFullPath(text) : text).TrimEnd('/');
+
     private static SnapshotScheduleSettings SnapshotsOf(FileFields fields) =>
         new(Count(fields, "hourly") ?? 0, Count(fields, "daily") ?? 0, Count(fields, "weekly") ?? 0)
         {
@@ -105,7 +109,7 @@ internal static class ScheduleFields
 
     private static BackupScheduleSettings BackupsOf(FileFields fields) => new()
     {
-        Repository = (fields.Text(Repository) ?? "").TrimEnd('/'),
+        Repository = AddressOf(fields.Text(Repository) ?? ""),
         At = (fields.Text("at") ?? ScheduleWords.UsualTime).PadLeft(ScheduleWords.UsualTime.Length, '0'),
         TimeZone = fields.Text("time-zone"),
         Every = fields.Word<Period>("every") is not Period.Day and var every ? every : null,

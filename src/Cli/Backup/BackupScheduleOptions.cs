@@ -2,6 +2,7 @@ using System.CommandLine;
 using Ublk.Backups;
 using Ublk.Cli.Snapshot;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.Cli.Backup;
@@ -65,6 +66,7 @@ internal sealed class BackupScheduleOptions
     public static async Task RequireUsableAsync(
         BackupScheduleSettings schedule, TimeProvider time, CancellationToken ended)
     {
+        BackupTimetable.RequireZone(schedule.TimeZone, "this host");
         IObjectStore store = ObjectStores.Open(schedule.Repository, schedule.CredentialsFile, time);
         ObjectStores.RequireLasting(store);
         using BackupRepository repository = await BackupRepository.OpenAsync(store, ended);

@@ -2,6 +2,7 @@ using Ublk.Backups;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Snapshots.Scheduling;
 
@@ -27,10 +28,10 @@ internal class OrderedWork(
     public static BackupOwner OwnerOf(string volumeId, string? schedule, BackupRetention? keep) =>
         new($"{volumeId}/{schedule}", [.. keep?.Kinds() ?? []]);
 
-    public static Retention RetentionOf(BackupRetention keep, Period period) =>
+    public static Retention RetentionOf(BackupRetention keep, Period period, string? zone) =>
         new(keep.Last, keep.Daily, keep.Weekly, keep.Monthly, keep.Hourly, keep.Yearly)
         {
-            Interval = period.Length(),
+            Interval = period.Length(), Zone = BackupTimetable.ZoneOf(zone),
         };
 
     public async Task<BackupResult> RunAsync()
@@ -88,7 +89,8 @@ internal class OrderedWork(
     private async Task PruneAsync()
     {
         using BackupRepository repository = await OpenAsync();
-        var request = new PruneRequest(Volume: null, RetentionOf(Schedule.Keep!, Schedule.Period), [], false)
+        Retention retention = RetentionOf(Schedule.Keep!, Schedule.Period, Schedule.TimeZone);
+        var request = new PruneRequest(Volume: null, retention, [], false)
         {
             Owners = [.. Volumes.Select(OwnerOf)],
         };

@@ -147,8 +147,8 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
             one => one.Name == wanted.Name && one.Backups?.Repository == schedule.Repository)?.Backups;
 
         BackupRetention? keep = SnapshotRules.RetentionOf(schedule);
-        VolumeView[] changed = Array.FindAll(
-            volumes, one => FormerOf(one) is not { } former || SnapshotRules.RetentionOf(former) != keep);
+        VolumeView[] changed = Array.FindAll(volumes, one => FormerOf(one) is not { } former ||
+            SnapshotRules.RetentionOf(former) != keep || former.TimeZone != schedule.TimeZone);
         if (keep is null || changed is [])
         {
             return [];
@@ -192,7 +192,7 @@ internal sealed class ScheduleLosses(AdminSession session, NamedSchedule wanted)
             return [];
         }
 
-        Retention retention = OrderedWork.RetentionOf(keep, schedule.Every ?? Period.Day);
+        Retention retention = OrderedWork.RetentionOf(keep, schedule.Every ?? Period.Day, schedule.TimeZone);
         var request = new PruneRequest(Volume: null, retention, Delete: [], TakesUnfinished: false)
         {
             Owners = [.. volumes.Select(one => OrderedWork.OwnerOf(one.Id, wanted.Name, keep))],

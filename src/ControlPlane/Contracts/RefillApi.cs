@@ -6,7 +6,11 @@ namespace Ublk.ControlPlane.Contracts;
 /// <summary>A volume that is to get the contents of a backup.</summary>
 /// <param name="Volume">Its name.</param>
 /// <param name="Backup">What its status calls the backup meanwhile.</param>
-internal sealed record RefilledVolume(string Volume, string Backup);
+internal sealed record RefilledVolume(string Volume, string Backup)
+{
+    /// <summary>The size of the backup's MiB that have data, for a check of the free space.</summary>
+    public long DataBytes { get; init; }
+}
 
 /// <summary>Detached volumes whose contents the client replaces.</summary>
 /// <param name="Volumes">1 to 16.</param>
@@ -28,17 +32,22 @@ internal sealed record RefillView(string Id, string? Undo = null);
 /// </summary>
 internal static class RefillApi
 {
+    /// <summary>A refill is given up if it gets no request for so long.</summary>
+    public static TimeSpan Lease { get; } = TimeSpan.FromMinutes(2);
+
     /// <summary>Begin to replace the contents of detached volumes</summary>
     /// <remarks>
     /// It first takes a snapshot of the present, which stays for seven days. The volumes cannot be attached
-    /// until a refill or a rollback has ended. All requests must reach the same node, at most 15 minutes
+    /// until a refill or a rollback has ended. All requests must reach the same node, at most two minutes
     /// apart.
     /// </remarks>
     /// <value>The refill</value>
     public static Endpoint<RefillRequest, RefillView> BeginRefill { get; } =
         new($"POST /v1/refills", SnapshotRules.Checked) { Status = HttpStatusCode.Created };
 
-    /// <summary>One page of the ranges of a volume that may hold data, or have changed since a mark</summary>
+    /// <summary>
+    /// One page of the ranges of a volume that may hold data; no change since a mark is known
+    /// </summary>
     /// <value>The page</value>
     public static Endpoint<RangeRequest, RangePage> RefillRanges { get; } =
         new($"POST /v1/volumes/{VolumeName}/refills/{FillId}/ranges", SnapshotRules.Checked)
@@ -53,6 +62,11 @@ internal static class RefillApi
         {
             IsData = true, IsTraced = false, EndsAtStop = true,
         };
+
+    /// <summary>Keep a refill alive while there is nothing to send</summary>
+    /// <value>The refill goes on</value>
+    public static Endpoint<Nothing, Nothing> RenewRefill { get; } =
+        new($"POST /v1/refills/{FillId}/renew") { IsData = true, IsTraced = false };
 
     /// <summary>Make what was written durable, and the volumes usable again</summary>
     /// <value>The refill has ended</value>

@@ -1,3 +1,4 @@
+using Ublk.Common;
 using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Control;
@@ -46,12 +47,27 @@ internal static class BackupTimetable
         return retry == 0 ? dueMs : Math.Min(dueMs, last.AtMs + (s_retryMinutes[retry - 1] * MinuteMs));
     }
 
+    /// <summary>A schedule's zone. A node that has lost its rules goes on in UTC.</summary>
+    public static TimeZoneInfo ZoneOf(string? name) =>
+        name is not null && TimeZoneInfo.TryFindSystemTimeZoneById(name, out TimeZoneInfo? found)
+            ? found : TimeZoneInfo.Utc;
+
+    /// <exception cref="CommandException">This host does not know the zone.</exception>
+    public static void RequireZone(string? name, string host)
+    {
+        if (name is not null && !TimeZoneInfo.TryFindSystemTimeZoneById(name, out _))
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"{host} knows no time zone {name}",
+                "see 'timedatectl list-timezones', or install the package tzdata");
+        }
+    }
+
     // The calendar is counted on the wall clock. A time that a change of the clocks skips comes an hour
-    // later, and one that it repeats counts once. A node that has lost the zone's rules goes on in UTC.
+    // later, and one that it repeats counts once.
     private static DateTimeOffset NextTime(BackupScheduleRecord schedule, Period period, long afterMs)
     {
-        TimeZoneInfo zone = schedule.TimeZone is { } name &&
-            TimeZoneInfo.TryFindSystemTimeZoneById(name, out TimeZoneInfo? found) ? found : TimeZoneInfo.Utc;
+        TimeZoneInfo zone = ZoneOf(schedule.TimeZone);
         var after = DateTimeOffset.FromUnixTimeMilliseconds(afterMs);
         TimeSpan offset = zone.GetUtcOffset(after);
         DateTimeOffset At(int later)

@@ -67,11 +67,16 @@ internal static class SnapshotCauses
         string work = restore.IsOfBackup ? "restore" : "rollback";
         string others = group?.Finished is [_, ..] finished
             ? $"The same {work} has finished for {Phrase.And(finished)}. " : "";
-        others += restore.IsOfBackup ? "Wait for that command, repeat it, or give up. " : "";
-        if (restore.Undo is { } undo)
+        others += restore.IsOfBackup ? "Wait for that command, or repeat it. " : "";
+        if (restore.Undo is { } undo && group?.CanBeUndone != false)
         {
             string words = group?.UndoWords ?? $"{s.Volume}@{undo}";
             return ($"{others}Snapshot {words} has the former contents.", OperatorCommand.RollBack(words));
+        }
+
+        if (restore.IsOfBackup)
+        {
+            return ($"{others}It takes an earlier backup too.", OperatorCommand.ListSnapshots(s.Volume));
         }
 
         string whom = group?.Volumes.Count() > 1

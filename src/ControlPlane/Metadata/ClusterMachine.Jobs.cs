@@ -31,7 +31,10 @@ internal static partial class ClusterMachine
     private static bool AreValid(IReadOnlyList<JobStep?>? steps) =>
         steps?.All(step => step is { Volume: not null }) == true;
 
-    // Hourly backups would push all other jobs out of the list.
+    // Hourly backups would push all other jobs out of the list. The last failure stays.
+    private static bool Replaces(JobRecord job, JobRecord old, ClusterState state) => Repeats(job, old) &&
+        old.Id != state.Jobs.LastOrDefault(one => Repeats(job, one) && one.ExitCode != 0)?.Id;
+
     private static bool Repeats(JobRecord job, JobRecord old) =>
         job.StoredKind == JobKind.ScheduledBackup && (job.Title, job.Subject) == (old.Title, old.Subject);
 
@@ -39,8 +42,8 @@ internal static partial class ClusterMachine
     {
         RecordedJobs =
         [
-            .. state.Jobs.Where((old, at) =>
-                old.IsRunning || (at > state.Jobs.Count - ClusterRules.KeptJobs && !Repeats(job, old))),
+            .. state.Jobs.Where((old, at) => old.IsRunning ||
+                (at > state.Jobs.Count - ClusterRules.KeptJobs && !Replaces(job, old, state))),
             job with { Id = Math.Max(job.Id, state.Jobs is [.., var last] ? last.Id : 0) + 1 },
         ],
     };

@@ -28,6 +28,9 @@ internal sealed class RestoreGroup(ClusterState state, VolumeRecord volume, Rest
         .GroupBy(one => one.Name, one => one.Volume.Name, StringComparer.Ordinal)
         .Select(same => $"{string.Join(',', same)}@{same.Key}"));
 
+    /// <summary>Whether all of those still exist.</summary>
+    public bool CanBeUndone => Undo is not [] && Undo.All(one => one.Volume.Snapshot(one.Name) is not null);
+
     // A rollback that is repeated after a cancellation keeps a second snapshot of the volumes that had
     // finished. Only the oldest one shows all of them at one moment.
     private (VolumeRecord Volume, string Name)[] Undo => field ??=

@@ -95,7 +95,8 @@ internal sealed class JobRegistry(ClusterAccess cluster, RecentEvents events, Ti
                 },
                 Step = !job.IsRunning ? job.Result ?? "" : now?.Step ??
                     (cluster.Metadata.Leader is null ? "waiting for a metadata leader" : null) ??
-                    before?.Step ?? (job.IsOfBackups ? $"waiting for node {job.Subject}" : "starting"),
+                    before?.Step ??
+                    (job.IsOfBackups ? $"waiting for node {job.Subject} or its other backups" : "starting"),
                 Progress = ProgressOf(job, now),
                 ExitCode = job.IsRunning ? 0 : job.ExitCode,
                 Version = before?.Version ?? 0,

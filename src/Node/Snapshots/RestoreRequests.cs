@@ -15,7 +15,7 @@ internal static class RestoreRequests
     /// <summary>The space of those replicas that answer.</summary>
     public static async Task<ReplicaSpace[]> SpaceOfAsync(
         this ClusterAccess cluster, VolumeRecord volume, SnapshotKey? source = null,
-        bool keepsPresent = false)
+        bool keepsPresent = false, long? backupBytes = null)
     {
         ObservedCluster observed = await cluster.ObserveAsync(
             cluster.Metadata.State, cluster.Metadata.Leader,
@@ -27,10 +27,21 @@ internal static class RestoreRequests
                where observed.ReportOf(replica.Node) is not null
                select cluster.Node.Rpcs.AskAsync(
                    observed.State.Node(replica.Node)!, SnapshotRpcs.Space,
-                   new(new(volume.Id, replica.Id), source, keepsPresent), CancellationToken.None),
+                   new(new(volume.Id, replica.Id), source, keepsPresent) { BackupBytes = backupBytes },
+                   CancellationToken.None),
         ];
         await ((Task)Task.WhenAll(asked)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return await Task.WhenAll(asked.Where(one => one.IsCompletedSuccessfully));
+    }
+
+    /// <summary>Why the writes to some volumes do not fit together; null if they do.</summary>
+    /// <param name="spaces">For each volume, those of its replicas.</param>
+    public static string? ShortageOf(IEnumerable<VolumeRecord> volumes, ReplicaSpace[][] spaces)
+    {
+        ReplicaSpace[] all = [.. spaces.SelectMany(replicas => replicas)];
+        return volumes.Zip(spaces, (one, replicas) =>
+                SpaceAdmission.ProblemOf(replicas, one.Configuration.Group.WriteQuorum, all))
+            .FirstOrDefault(problem => problem is not null);
     }
 
     /// <summary>Refuses a new replica whose data would cost a snapshot.</summary>

@@ -80,9 +80,6 @@ internal sealed class RollbackService(ClusterOperations operations, RestoreStart
             SpaceCost? highest = replicas.Select(space => space.Cost).MaxBy(cost => cost?.NeededBytes);
             return replicas.Select(space => space with { Cost = space.Cost ?? highest }).ToArray();
         }));
-        ReplicaSpace[] all = [.. volumes.SelectMany(replicas => replicas)];
-        return sources.Zip(volumes, (one, replicas) =>
-                SpaceAdmission.ProblemOf(replicas, one.Volume.Configuration.Group.WriteQuorum, all))
-            .FirstOrDefault(problem => problem is not null);
+        return RestoreRequests.ShortageOf(sources.Select(one => one.Volume), volumes);
     }
 }

@@ -1,5 +1,6 @@
 using Ublk.Replication.Checksums;
 using Ublk.Replication.Store;
+using Ublk.Uring;
 using Ublk.Uring.Native;
 
 namespace Ublk.Replication.Snapshots;
@@ -38,6 +39,21 @@ public static class DataRanges
         }
 
         return stored;
+    }
+
+    /// <summary>The size of a file, without the units that are holes. Blocks.</summary>
+    public static long RoomOf(string path, long unitBytes)
+    {
+        using FileHandle file = FileHandle.Open(path, FileAccess.Read);
+        (long units, long counted) = (0, 0);
+        foreach (ByteRange range in Stored(file, [new(0, new FileInfo(path).Length)]))
+        {
+            long end = (range.EndBytes + unitBytes - 1) / unitBytes;
+            units += end - Math.Max(counted, range.OffsetBytes / unitBytes);
+            counted = end;
+        }
+
+        return Math.Max(units * unitBytes, BlockImage.AllocatedBytesOf(path));
     }
 
     /// <summary>The parts in which a write to a file takes space: holes, and shared blocks. Blocks.</summary>

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Testing;
@@ -132,6 +133,53 @@ public sealed class InPlaceTests
             (await repository.AskAsync("recover", backup, "--in-place", "--no-undo", "--yes")).Done();
             AreSame(bytes, await node.BytesAsync("db"));
             Assert.Empty(await node.NamesAsync());
+        });
+    }
+
+    [Fact]
+    public async Task AMemberOfTheGroupIsKnownByItsIdAndRotIsMended()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode node = cluster.Alpha;
+            OneNodeRepository repository = await OneNodeRepository.MakeAsync(node);
+            byte[] bytes = await node.FillAsync("db", 8, seed: 1);
+            await node.DoAsync("volume", "detach", "db");
+            await node.DoAsync("volume", "create", "log", "--size", "4M", "--replicas", "1");
+            (await repository.AskAsync("run", "db,log")).Done();
+            await node.DoAsync("volume", "rename", "log", "wal");
+            string[] recover = ["db", "--in-place", "--no-undo", "--yes"];
+            (await repository.AskAsync("recover", recover)).Refused(Usage, "qublk volume rename wal log");
+            await node.DoAsync("volume", "create", "log", "--size", "4M", "--replicas", "1");
+            (await repository.AskAsync("recover", recover)).Refused(Usage, "another volume", "--except log");
+
+            string image = Directory.GetFiles(node.Data, "*.img", SearchOption.AllDirectories)
+                .MaxBy(path => new FileInfo(path).Length)!;
+            using (var file = File.OpenHandle(image, FileMode.Open, FileAccess.Write, FileShare.ReadWrite))
+            {
+                await RandomAccess.WriteAsync(file, new byte[16], 5 * Mebibyte);
+            }
+
+            (await repository.AskAsync("recover", [.. recover, "--except", "log"])).Done();
+            AreSame(bytes, await node.BytesAsync("db"));
+        });
+    }
+
+    [Fact]
+    public async Task ABackupThatDoesNotFitChangesNothing()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode node = cluster.Alpha;
+            await node.DoAsync("volume", "create", "db", "--size", "4M", "--replicas", "1");
+            using AdminClient client = node.Client();
+            CommandException refusal = await Assert.ThrowsAsync<CommandException>(() => client.CallAsync(
+                RefillApi.BeginRefill, new([new("db", "b") { DataBytes = 1L << 50 }]) { SkipsUndo = true },
+                default));
+            Assert.Contains("nothing was changed, because there is not enough space", refusal.Message);
+            await node.DoAsync("volume", "attach", "db", "--nbd", "--wait");
         });
     }
 

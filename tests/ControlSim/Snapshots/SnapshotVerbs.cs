@@ -223,6 +223,7 @@ internal static class SnapshotVerbs
             {
                 RangePage data = await step.CallAsync(RefillApi.RefillRanges.For(name, refill.Id), new());
                 byte[] bytes = BlockBytes.Encode(blocks);
+                _ = await step.CallAsync(RefillApi.RenewRefill.For(refill.Id));
                 Array.Resize(ref bytes, (int)Math.Max(bytes.Length, data.Ranges.TakeLast(2).Sum()));
                 _ = await step.CallAsync(RefillApi.RefillBytes.For(name, refill.Id, 0), bytes)
                     .WaitAsync(TimeSpan.FromMinutes(1), step.World.Time);

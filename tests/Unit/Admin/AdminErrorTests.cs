@@ -101,7 +101,8 @@ public sealed class AdminErrorTests
     private static readonly string[] s_plain =
     [
         "POST /v1/nodes/a/cordon", "POST /v1/nodes/a/uncordon", "POST /v1/nodes/a/end-maintenance",
-        "POST /v1/readings/r1/renew", $"POST /v1/volumes/web/fills/{Id}/end", $"POST /v1/refills/{Id}/end",
+        "POST /v1/readings/r1/renew", $"POST /v1/volumes/web/fills/{Id}/end",
+        $"POST /v1/refills/{Id}/end", $"POST /v1/refills/{Id}/renew",
         "POST /v1/nodes/a/remove", "POST /v1/nodes/a/rotate", "POST /v1/volumes/web/scrub",
         "POST /v1/volumes/web/snapshots/a/keep",
         "POST /v1/balance", "POST /v1/drills/allow", "POST /v1/drills/clean", "POST /v1/volumes/web/reserve",

@@ -101,6 +101,7 @@ internal sealed partial class FakeOperations
         routes.Map(RefillApi.RefillRanges,
             (call, request) => DoAsync($"ranges {call.Volume} {call[FillId]}", Pages(request), call));
         routes.Map(RefillApi.RefillBytes, FillAsync);
+        routes.Map(RefillApi.RenewRefill, call => DoAsync($"renew refill {call[FillId]}", true, call));
         routes.Map(RefillApi.EndRefill, call => DoAsync($"end refill {call[FillId]}", true, call));
         routes.Map(RefillApi.AbandonRefill, call => DoAsync($"abandon refill {call[FillId]}", true, call));
     }

@@ -30,6 +30,8 @@ public sealed class ScheduleFileTests
         },
     ];
 
+    public static string Example => VolumeExport.Of([], false, named: s_full);
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -121,7 +121,8 @@ public sealed class VolumeFileTests
 
     [Fact]
     public void ADamagedFileIsReadOrRefused() => Gen.Select(
-        Gen.OneOf(Json, Yaml, AutomationPage.Example("yaml")), Gen.Int[0, 1000], Gen.Int[0, 4],
+        Gen.OneOf(Json, Yaml, AutomationPage.Example("yaml"), ScheduleFileTests.Example),
+        Gen.Int[0, 1000], Gen.Int[0, 4],
         Gen.String[Gen.Char["{}[]:,-&*!|>'\"#%@?<\\ \n\tu0D8\uD800"], 0, 4]).Sample(
         (text, place, cut, junk) =>
         {

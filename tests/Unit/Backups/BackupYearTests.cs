@@ -51,6 +51,7 @@ public sealed partial class BackupYearTests : IAsyncDisposable
             {
                 Change(cluster, night, random);
                 bool isFull = night % 50 is 20 or 21;
+                bool hadFailed = cluster.Backups.Any(one => one.History.FailedRuns > 0);
                 int? lastOperation = random.Next(8) == 0 ? random.Next(60) : null;
                 cluster.Wrap = store => Faulty(store, isFull, lastOperation);
                 await WorkAsync(cluster, s_start.AddDays(night).AddHours(place));
@@ -58,7 +59,10 @@ public sealed partial class BackupYearTests : IAsyncDisposable
                 // The first retry.
                 cluster.Wrap = store => Faulty(store, isFull, lastOperation: null);
                 await WorkAsync(cluster, _clock.Now.AddMinutes(6));
-                await CheckAsync(cluster, night, mustBeNew: !isFull);
+
+                // Later retries wait longer.
+                bool waits = lastOperation is not null && hadFailed;
+                await CheckAsync(cluster, night, mustBeNew: !isFull && !waits);
             }
 
             if (night % 23 == 5)

@@ -109,7 +109,7 @@ public sealed class BackupSchedulerTests : IDisposable
             (0, "backed up db and v"), (_world.State.Jobs[^1].ExitCode, _world.State.Jobs[^1].Result));
         _clock.Now += s_hour;
         Assert.Equal(["run db,v", "prune db"], await RoundAsync());
-        Assert.Equal([2ul, 3ul], _world.State.Jobs.Select(job => job.Id));
+        Assert.Equal([1ul, 2ul, 3ul], _world.State.Jobs.Select(job => job.Id));
     }
 
     [Fact]

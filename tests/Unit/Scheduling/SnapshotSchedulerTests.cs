@@ -203,8 +203,9 @@ public sealed class SnapshotSchedulerTests
         await scheduler.LookAsync(moment, default);
         (_clock.Now, _isBroken) = (s_start + s_hour, true);
         await scheduler.LookAsync(moment, default);
-        Assert.Equal(["xyz 103000", "xyz 113000", "x 113000-2", "y 113000-3", "z 113000-4"], takes);
-        Assert.Equal([true, true, false], told.Select(text => text.Contains("not of one moment")));
+        Assert.Equal(
+            ["xyz 103000", "xyz 113000", "yz 113000-2", "xz 113000-3", "xy 113000-4", "z 113000-5"], takes);
+        Assert.Contains("volume z was not taken", Assert.Single(told));
     }
 
     [Fact]

@@ -19,8 +19,9 @@ internal sealed class InPlaceChoice(
 
     /// <summary>Adds the other volumes of their services, and gives each volume its backup.</summary>
     /// <param name="words">Volumes, or backups by their full names.</param>
+    /// <param name="areOneApplication">Whether they must be of one moment, as a service's are.</param>
     /// <exception cref="CommandException">That would be a guess.</exception>
-    public string[] Resolve(string[] words, string[] except)
+    public string[] Resolve(string[] words, string[] except, bool areOneApplication)
     {
         words = Array.FindAll(
             words, word => !except.Contains(BackupNames.VolumeOf(word), StringComparer.Ordinal));
@@ -45,7 +46,7 @@ internal sealed class InPlaceChoice(
         DateTimeOffset? common = full is not [] ? null
             : bare.Select(one => OwnOf(one).Select(BackupNames.TimeOf))
                 .Aggregate((one, other) => one.Intersect(other)).Max();
-        if (common is null && services.Count == 0)
+        if (common is null && services.Count == 0 && !areOneApplication)
         {
             return chosen;
         }
@@ -57,6 +58,47 @@ internal sealed class InPlaceChoice(
             "which may tear an application apart",
             $"{earlier}name them in full: {string.Join(' ', chosen)}");
     }
+
+    /// <summary>Refuses a backup whose name leads to another volume than its own.</summary>
+    /// <param name="words">What the operator has named.</param>
+    public void RequireOwn(Manifest backup, string[] words)
+    {
+        (string name, string id) = (backup.Source.Volume, $"{backup.Mark.Volume}");
+        string without = $"to do without it, add --except {name}";
+        if (Find(name) is { } namesake)
+        {
+            if (namesake.Id != id && !takesAny && !words.Contains(backup.Id, StringComparer.Ordinal))
+            {
+                throw new CommandException(ExitCode.Usage,
+                    $"{backup.Id} is of another volume than the present {name}; nothing was done",
+                    $"to use it anyway, name it too; {without}");
+            }
+        }
+        else if (volumes.FirstOrDefault(one => one.Id == id) is { } renamed)
+        {
+            throw new CommandException(ExitCode.Usage,
+                $"{backup.Id} is of the volume that is named {renamed.Name} now; nothing was done",
+                $"{RenameBack(renamed.Name, name)}; {without}");
+        }
+    }
+
+    /// <summary>Names the volumes that were backed up at the same moment, and are not restored.</summary>
+    public IEnumerable<string> NotesOn(IEnumerable<Manifest> chosen)
+    {
+        string[] backups = [.. chosen.Select(one => one.Id)];
+        string[] others =
+        [
+            .. volumes.Select(one => one.Name)
+                .Except(backups.Select(BackupNames.VolumeOf), StringComparer.Ordinal)
+                .Where(volume => AtMomentOf(backups, volume) is not null),
+        ];
+        return others is [] ? [] : [
+            $"There are backups of the same moment of {Phrase.Some(others)}. Name those too that belong to " +
+            "the same application."];
+    }
+
+    private static string RenameBack(string now, string then) =>
+        $"first give it that name again: 'qublk volume rename {now} {then}'";
 
     private VolumeView? Find(string name) => volumes.FirstOrDefault(one => one.Name == name);
 
@@ -72,7 +114,19 @@ internal sealed class InPlaceChoice(
         ExitCode.NotFound,
         $"the repository has no backup of {(Find(volume) is null ? "an existing" : "this")} volume " +
         $"{volume} that these options allow",
-        catalog.Of(volume).LastOrDefault() is { } other
-            ? $"{other} is of another volume with that name, or is dated ahead; to use it, name it in full"
-            : "see 'qublk backup list --help'");
+        AdviceFor(volume));
+
+    private string AdviceFor(string volume)
+    {
+        if (catalog.Of(volume).LastOrDefault() is { } other)
+        {
+            return $"{other} is of another volume with that name, or is dated ahead; to use it, name it in " +
+                "full";
+        }
+
+        string? former = catalog.All.LastOrDefault(
+            name => $"{catalog.HeadOf(name)?.Mark.Volume}" == Find(volume)?.Id);
+        return former is null ? $"to do without it, add --except {volume}"
+            : $"{former} is one; {RenameBack(volume, BackupNames.VolumeOf(former))}";
+    }
 }

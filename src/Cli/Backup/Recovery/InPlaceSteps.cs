@@ -37,10 +37,7 @@ internal sealed class InPlaceSteps(
                 continue;
             }
 
-            starts.Add(Step(service, "start", ServiceApi.StartService) with
-            {
-                Needs = [.. own.Select(one => one.Source.Volume)],
-            });
+            starts.Add(StartOf(service, [.. own.Select(one => one.Source.Volume)]));
         }
 
         Manifest[][] moments =
@@ -49,8 +46,6 @@ internal sealed class InPlaceSteps(
                 .SelectMany(same => same.Chunk(SnapshotRequest.MaxVolumes)),
         ];
         Notes.AddRange(moments.Length < 2 ? [] : ["These backups are not of one moment."]);
-        Notes.Add(skipsUndo ? "The present contents will be lost."
-            : "The present contents will be replaced, after a snapshot of them is taken.");
         return [.. stops, .. moments.SelectMany(StepsOf), .. created, .. starts];
     }
 
@@ -96,11 +91,30 @@ internal sealed class InPlaceSteps(
     private IEnumerable<RecoveryStep> StepsOf(Manifest[] moment)
     {
         Task? restoring = null;
-        return moment.Select(backup =>
-            new RecoveryStep("volume", backup.Source.Volume, $"{backup.Id}, in place", RecoveryStep.Planned)
-            {
-                RunAsync = () => restoring ??= refill.RunAsync(moment, skipsUndo),
-            });
+        return moment.Select(backup => new RecoveryStep(
+            "volume", backup.Source.Volume, $"{backup.Id}, in place, {HowOf(backup)}", RecoveryStep.Planned)
+        {
+            RunAsync = () => restoring ??= refill.RunAsync(moment, skipsUndo),
+        });
+    }
+
+    private string HowOf(Manifest backup) => (VolumeOf(backup).Restore, skipsUndo) switch
+    {
+        ({ }, _) => "over an unfinished restore",
+        (_, true) => "without a snapshot",
+        _ => "after a snapshot",
+    };
+
+    // A restore that was refused has changed nothing, and must not cost the service.
+    private RecoveryStep StartOf(ServiceView service, string[] own)
+    {
+        RecoveryStep start = Step(service, "start", ServiceApi.StartService);
+        return start with
+        {
+            RunAsync = () => own.All(refill.Finished.Contains) || !own.Any(refill.Begun.Contains)
+                ? start.RunAsync!()
+                : throw new CommandException(ExitCode.Failure, "it stays stopped until it is restored"),
+        };
     }
 
     private RecoveryStep Step(ServiceView service, string verb, Endpoint<ServiceMove, ServiceView> change) =>

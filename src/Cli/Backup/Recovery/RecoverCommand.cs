@@ -110,7 +110,8 @@ internal sealed class RecoverCommand
             _backups, _selector, _except, _before, _cluster, _suffix, _replicas, _class, _noSettings,
             _takeOver, _inPlace, _service, _noUndo, _plan, KeyFile, NamingKeyFile, AdminVerb.Yes, Wait,
         }.AsksDaemon(),
-        "the volumes that are restored stay; to go on, repeat the command", RunAsync);
+        "the volumes that are restored stay, and 'qublk status' shows any that is half done; to go on, " +
+        "repeat the command", RunAsync);
 
     private static DateTimeOffset? TimeOf(ArgumentResult result)
     {
@@ -187,7 +188,8 @@ internal sealed class RecoverCommand
                 RecoveryPlan.Show(plan, session.Output);
             }
 
-            await session.ConfirmAsync("the planned steps will be carried out");
+            await session.ConfirmAsync(session.Value(_noUndo)
+                ? "the present contents will be lost" : "the planned steps will be carried out");
             plan = plan with
             {
                 Steps = await CarryOutAsync(plan, session), Undo = refill.Undo is [] ? null : refill.Undo,
@@ -247,9 +249,9 @@ internal sealed class RecoverCommand
         }
 
         RecoveryChoice choice = await ChoiceAsync(session, repository, catalog, attendance, begun: []);
-        await choice.NameAsync(
-            new InPlaceChoice(catalog, volumes, session.Value(_cluster) is not null, now)
-                .Resolve(words, except));
+        var inPlace = new InPlaceChoice(catalog, volumes, session.Value(_cluster) is not null, now);
+        await choice.NameAsync(inPlace.Resolve(words, except, areOneApplication: selector is not null));
+        Array.ForEach([.. choice.Chosen], backup => inPlace.RequireOwn(backup, words));
         ILookup<bool, Manifest> exists =
             choice.Chosen.ToLookup(backup => volumes.Any(one => one.Name == backup.Source.Volume));
         var steps = new InPlaceSteps(session, refill, volumes, session.Value(_noUndo));
@@ -258,7 +260,7 @@ internal sealed class RecoverCommand
             await steps.PlanAsync(
                 [.. exists[true]],
                 exists[false].Select(one => VolumeStep(session, repository, one, "", volumes))),
-            steps.Notes, []);
+            [.. steps.Notes, .. inPlace.NotesOn(choice.Chosen)], []);
     }
 
     private async Task<RecoveryChoice> ChoiceAsync(

@@ -4,10 +4,11 @@ using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.Replication.Snapshots;
+using Ublk.Wire;
 
 namespace Ublk.Cli.Backup.Recovery;
 
-/// <summary>Gives existing volumes the contents of backups. It reads only what may differ.</summary>
+/// <summary>Gives existing volumes the contents of backups.</summary>
 internal sealed class RefillRun(RepositorySession session, AdminClient cluster, BackupRepository repository)
 {
     private static readonly TimeSpan s_abandonLimit = TimeSpan.FromSeconds(10);
@@ -17,19 +18,24 @@ internal sealed class RefillRun(RepositorySession session, AdminClient cluster, 
     /// <summary>The snapshots with the former contents, as rollbacks take them.</summary>
     public IReadOnlyList<string> Undo => _undo;
 
+    /// <summary>The volumes that it may have changed.</summary>
+    public HashSet<string> Begun { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>The volumes that it has restored.</summary>
+    public HashSet<string> Finished { get; } = new(StringComparer.Ordinal);
+
     /// <summary>
     /// Restores backups of one moment. A failure leaves all their volumes unusable, or unchanged.
     /// </summary>
     public Task RunAsync(Manifest[] moment, bool skipsUndo) =>
         session.AttendAsync("restoring", repository, LockKind.Read, async (attendance, _) =>
         {
-            var request = new RefillRequest(
-                [.. moment.Select(one => new RefilledVolume(one.Source.Volume, one.Id))])
-            {
-                SkipsUndo = skipsUndo,
-            };
-            RefillView refill = await cluster.CallAsync(RefillApi.BeginRefill, request, session.Ended);
+            RefillView refill = await BeginAsync(moment, skipsUndo);
+            Begun.UnionWith(moment.Select(one => one.Source.Volume));
             _undo.AddRange(refill.Undo is { } undo ? [undo] : []);
+            using var over = new CancellationTokenSource();
+            Task renewing =
+                Background.WatchAsync("renewal of a refill", RenewAsync(refill.Id, over.Token), over.Token);
             try
             {
                 foreach ((int place, Manifest backup) in moment.Index())
@@ -39,6 +45,7 @@ internal sealed class RefillRun(RepositorySession session, AdminClient cluster, 
                 }
 
                 await cluster.CallAsync(RefillApi.EndRefill.For(refill.Id), session.Ended);
+                Finished.UnionWith(moment.Select(one => one.Source.Volume));
                 return true;
             }
             catch (Exception failure)
@@ -54,23 +61,52 @@ internal sealed class RefillRun(RepositorySession session, AdminClient cluster, 
 
                 throw;
             }
+            finally
+            {
+                await over.CancelAsync();
+                await renewing;
+            }
         });
+
+    private async Task<RefillView> BeginAsync(Manifest[] moment, bool skipsUndo)
+    {
+        List<RefilledVolume> volumes = [];
+        foreach (Manifest head in moment)
+        {
+            Manifest whole = await repository.ReadAsync(head.Id, session.Ended);
+            volumes.Add(new(head.Source.Volume, head.Id) { DataBytes = whole.Layout.DataBytes });
+        }
+
+        return await cluster.CallAsync(
+            RefillApi.BeginRefill, new(volumes) { SkipsUndo = skipsUndo }, session.Ended);
+    }
+
+    // The store may stall. If the refill has ended meanwhile, the next write says why.
+    private async Task RenewAsync(string refill, CancellationToken over)
+    {
+        using var timer = new PeriodicTimer(RefillApi.Lease / 6, session.Time);
+        while (await timer.WaitForNextTickAsync(over))
+        {
+            await cluster.CallAsync(RefillApi.RenewRefill.For(refill), over)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
 
     private async Task CopyAsync(string backup, string refill, Action<double> show)
     {
         await using BackupImage image =
             await BackupImage.OpenAsync(repository, backup, session.Time, session.Ended);
         string volume = image.Manifest.Source.Volume;
-        Task<IReadOnlyList<ByteRange>?> RangesAsync(string? since) => RangePage.CollectAsync(from =>
-            cluster.CallAsync(RefillApi.RefillRanges.For(volume, refill), new(since, from), session.Ended));
-
         var target = new Target(cluster, volume, refill, image.BlockBytes, session.Ended);
         var restore = new VolumeRestore(image, target)
         {
             PiecesAtOnce = Math.Min(image.InFlight, 32), OnProgress = show,
         };
-        var present = ((await RangesAsync(since: null))!, await RangesAsync($"{image.Mark}"));
-        await restore.RunAsync(await restore.RangesAsync([present], session.Ended), session.Ended);
+        IReadOnlyList<ByteRange>? data = await RangePage.CollectAsync(from =>
+            cluster.CallAsync(RefillApi.RefillRanges.For(volume, refill), new(null, from), session.Ended));
+
+        // All data is compared, and not only what was written since: damage is a usual reason to restore.
+        await restore.RunAsync(await restore.RangesAsync([(data!, null)], session.Ended), session.Ended);
     }
 
     private sealed record Target(

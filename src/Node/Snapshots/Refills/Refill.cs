@@ -1,4 +1,5 @@
 using Ublk.Common;
+using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Operations;
 using Ublk.Uring;
@@ -14,8 +15,6 @@ internal sealed class Refill(ClusterAccess cluster) : IAsyncDisposable
     // Far below what a volume takes at once.
     private const int MaxRequests = 64;
 
-    // Longer than a client waits for a stalled store.
-    private static readonly TimeSpan s_idleLimit = TimeSpan.FromMinutes(15);
     private static readonly TimeSpan s_requestLimit = TimeSpan.FromMinutes(10);
     private static readonly TimeSpan s_lookPause = TimeSpan.FromMilliseconds(250);
 
@@ -62,6 +61,14 @@ internal sealed class Refill(ClusterAccess cluster) : IAsyncDisposable
         Close();
     }
 
+    public void Renew()
+    {
+        lock (_lock)
+        {
+            _usedAt = cluster.Time.GetTimestamp();
+        }
+    }
+
     public void Close() => Volatile.Write(ref _isClosed, true);
 
     /// <summary>Waits until it has ended or failed, has been replaced, or has lost its client.</summary>
@@ -72,7 +79,7 @@ internal sealed class Refill(ClusterAccess cluster) : IAsyncDisposable
             lock (_lock)
             {
                 return !_isClosed && (_requests.Exists(one => !one.IsCompleted) ||
-                    (cluster.Time.GetElapsedTime(_usedAt) < s_idleLimit &&
+                    (cluster.Time.GetElapsedTime(_usedAt) < RefillApi.Lease &&
                         _targets.TrueForAll(one => one.IsWanted)));
             }
         }
@@ -121,7 +128,7 @@ internal sealed class Refill(ClusterAccess cluster) : IAsyncDisposable
             }
 
             _refusal = isLast ? "it is ending" : null;
-            _usedAt = cluster.Time.GetTimestamp();
+            Renew();
             _requests.Add(request = work());
         }
 

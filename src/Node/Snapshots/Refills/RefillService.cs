@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Operations;
@@ -23,6 +24,11 @@ internal sealed class RefillService(ClusterAccess cluster, RestoreStart start, C
             Find(call).UseAsync(call.Volume, target => target.RangesAsync(request, call.Ended), call.Ended));
         routes.Map(RefillApi.RefillBytes, (call, offset, bytes) =>
             Find(call).UseAsync(call.Volume, target => target.PutAsync(offset, bytes), call.Ended));
+        routes.Map(RefillApi.RenewRefill, call =>
+        {
+            Find(call).Renew();
+            return Task.CompletedTask;
+        });
         routes.Map(RefillApi.EndRefill, call => Find(call).EndAsync(call.Ended));
         routes.Map(RefillApi.AbandonRefill, call =>
         {
@@ -34,7 +40,7 @@ internal sealed class RefillService(ClusterAccess cluster, RestoreStart start, C
     private Refill Find(AdminCall call) => _refills.GetValueOrDefault(call[PathParameter.FillId]) ??
         throw new CommandException(ExitCode.NotFound,
             $"node {cluster.Node.Identity.Name} is no longer restoring these volumes: its daemon has " +
-            "restarted, or other work has taken them over");
+            "restarted, the command has paused for too long, or other work has taken them over");
 
     private async Task<RefillView> BeginAsync(RefillRequest request, CancellationToken ended)
     {
@@ -54,6 +60,7 @@ internal sealed class RefillService(ClusterAccess cluster, RestoreStart start, C
                 volume, RestoreRecord.OfBackup(volume, wanted.Backup) with { Group = id }, isFull: false,
                 ended)));
         start.RequirePossible(parts);
+        await RequireRoomAsync(volumes, request.Volumes);
         await start.BeginAsync(parts, volumes, request.SkipsUndo, ended);
 
         var refill = new Refill(cluster);
@@ -71,7 +78,19 @@ internal sealed class RefillService(ClusterAccess cluster, RestoreStart start, C
         Background.Start("refill", KeepAsync(id, refill), ending);
         state = cluster.Metadata.State;
         VolumeRecord first = ClusterAccess.NewestOf(volumes[0], state);
-        return new(id, first.Restore is { } begun ? new RestoreGroup(state, first, begun).UndoWords : null);
+        RestoreGroup? group = first.Restore is { } begun ? new(state, first, begun) : null;
+        return new(id, group is { CanBeUndone: true } ? group.UndoWords : null);
+    }
+
+    // Otherwise a restore without an undo snapshot could leave neither the old nor the new contents.
+    private async Task RequireRoomAsync(VolumeRecord[] volumes, IEnumerable<RefilledVolume> wanted)
+    {
+        ReplicaSpace[][] spaces = await Task.WhenAll(
+            volumes.Zip(wanted, (volume, one) => cluster.SpaceOfAsync(volume, backupBytes: one.DataBytes)));
+        if (RestoreRequests.ShortageOf(volumes, spaces) is { } shortage)
+        {
+            throw RestoreRequests.NoSpace($"nothing was changed, because {shortage}");
+        }
     }
 
     private async Task KeepAsync(string id, Refill refill)

@@ -61,7 +61,7 @@ internal sealed class RefillTarget : IDisposable
         return new(cluster, served, volume);
     }
 
-    /// <summary>As the ranges of a reading. No change is known of a damaged volume.</summary>
+    /// <summary>As the ranges of a reading that knows no changes.</summary>
     public async Task<RangePage> RangesAsync(RangeRequest request, CancellationToken ended)
     {
         if (request is { FromBytes: 0, Since: null })
@@ -70,15 +70,8 @@ internal sealed class RefillTarget : IDisposable
             _paged = (await _writer.AskPresentAsync(cut => cut.DataAsync(ended), ended))
                 .Aggregate(DataRanges.Union);
         }
-        else if (request.FromBytes == 0)
-        {
-            ChangeMark mark = SnapshotRules.Mark(request.Since);
-            _paged = Restore.IsFull ? null
-                : (await _writer.AskPresentAsync(cut => cut.ChangedAsync(mark, ended), ended))
-                    .MinBy(ranges => ranges?.Sum(range => range.LengthBytes) ?? long.MaxValue);
-        }
 
-        return RangePage.Of(_paged, request.FromBytes);
+        return RangePage.Of(request.Since is null ? _paged : null, request.FromBytes);
     }
 
     /// <summary>Writes the blocks that differ. It copies the bytes before it returns.</summary>

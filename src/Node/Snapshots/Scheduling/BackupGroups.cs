@@ -32,7 +32,7 @@ internal static class BackupGroups
 
     // What a run and a prune get from a schedule, apart from its name.
     private static BackupScheduleRecord WorkOf(BackupScheduleRecord schedule) =>
-        schedule with { Name = null, MinuteOfDay = 0, TimeZone = null, SinceMs = 0, Trial = null };
+        schedule with { Name = null, MinuteOfDay = 0, SinceMs = 0, Trial = null };
 
     private static (string? Schedule, string Group) KeyOf(ScheduledBackup one, ClusterState state)
     {

@@ -104,7 +104,7 @@ internal sealed class BackupRound(
         ScheduleRules.AreAlike(now.Schedule, one.Schedule);
 
     // The first retry takes all groups again, so that they have one moment after a passing fault. Further
-    // ones would displace the others' older backups.
+    // ones would displace the others' older backups. So would a newcomer, if the last few are kept.
     private ScheduledBackup[][] DueOf(ScheduledBackup[][] moment)
     {
         if (IsAsked)
@@ -114,7 +114,8 @@ internal sealed class BackupRound(
 
         ScheduledBackup[][] due = Array.FindAll(moment, group => group.Any(
             one => BackupTimetable.DueOf(one.Schedule, one.History, NowMs) == BackupWork.Run));
-        return due.Any(group => group[0].History.FailedRuns == 1) ? moment : due;
+        return due.Any(group => group[0] is { History.FailedRuns: 1 } or
+            { History.LastRun: null, Schedule.Keep: null or { Last: 0 } }) ? moment : due;
     }
 
     private async IAsyncEnumerable<(ScheduledBackup[], WorkResult?)> BackUpAllAsync(

@@ -1,5 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Admin;
 using Ublk.Node.Operations;
@@ -182,13 +183,7 @@ internal sealed class ScheduleService(ClusterAccess cluster, JobRegistry jobs, T
                 $"this is node {cluster.Node.Identity.Name}, so run the command on node {node}");
         }
 
-        if (schedule.TimeZone is { } zone && !TimeZoneInfo.TryFindSystemTimeZoneById(zone, out _))
-        {
-            throw new CommandException(ExitCode.Usage,
-                $"node {cluster.Node.Identity.Name} knows no time zone {zone}",
-                "see 'timedatectl list-timezones', or install the package tzdata");
-        }
-
+        BackupTimetable.RequireZone(schedule.TimeZone, $"node {cluster.Node.Identity.Name}");
         cluster.RequireDataNode("it runs no backups");
         return SnapshotRules.RecordOf(schedule, cluster.Node.Identity.Node, NowMs);
     }

@@ -88,9 +88,13 @@ internal sealed class SnapshotScheduler(SnapshotSchedulerContext context, TimePr
         string NextName() => SnapshotRecord.FreeName(
             ScheduledSnapshot.Prefix, now.ToUniversalTime(), name => !taken.Add(name));
         Member[] due = Array.FindAll(listed, member => !member.IsServed);
-        string? apart = due.Length > 1 ? await TakeAsync(due, NextName(), ending) : null;
+        string? apart = null;
+        foreach (Member[] some in TriesOf(due).TakeWhile(_ => !due.Any(member => member.IsServed)))
+        {
+            string? failure = await TakeAsync(some, NextName(), ending);
+            apart ??= failure;
+        }
 
-        // One volume that cannot be cut must not leave the others without snapshots.
         foreach (Member member in due.Where(member => !member.IsServed))
         {
             member.Failure = await TakeAsync([member], NextName(), ending);
@@ -105,6 +109,15 @@ internal sealed class SnapshotScheduler(SnapshotSchedulerContext context, TimePr
         }
 
         Array.ForEach(members, Tell);
+    }
+
+    // One volume that cannot be cut must neither leave the others without snapshots, nor tear them apart.
+    private static IEnumerable<Member[]> TriesOf(Member[] due)
+    {
+        Member[] sound = Array.FindAll(due, member => member.Last is not { IsServed: false });
+        IEnumerable<Member[]> tries = sound.Length < due.Length ? [due, sound] : [due];
+        return tries.Concat(sound.Select(left => Array.FindAll(sound, member => member != left)))
+            .Where(some => some.Length > 1);
     }
 
     // Returns why it has failed, or null.

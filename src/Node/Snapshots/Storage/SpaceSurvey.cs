@@ -16,6 +16,9 @@ internal sealed record PeerSpaceQuery(ReplicaName Replica, SnapshotKey? Source, 
 {
     /// <summary>The disk of a replica that does not exist yet; null for one that does.</summary>
     public string? Disk { get; init; }
+
+    /// <summary>The whole MiB of a backup that is to replace the replica's data; null for none.</summary>
+    public long? BackupBytes { get; init; }
 }
 
 /// <summary>Measures for <see cref="SpaceAdmission"/>. It reads the files' extents, not their data.</summary>
@@ -25,6 +28,12 @@ internal sealed class SpaceSurvey(SnapshotStore store, VolumeServices host)
         async () =>
         {
             ReplicaSpace space = SpaceOf(query.Replica, query.Disk);
+            if (query.BackupBytes is { } wanted)
+            {
+                long present = DataRanges.RoomOf(host.Replicas.ImageOf(query.Replica), unitBytes: 1 << 20);
+                return space with { Cost = new(Math.Max(0, wanted - present)) };
+            }
+
             KeptCopy? source = Array.Find(
                 store.Copies, copy => copy.Key == query.Source && copy.Record.Replica == query.Replica);
             return source is null ? space : await WithRollbackAsync(space, source, query.KeepsPresent);
