@@ -104,6 +104,26 @@ internal sealed partial class BackupRepository
         Config = upgraded;
     }
 
+    /// <summary>Writes both copies of a file anew if they differ. It needs the naming key.</summary>
+    public async Task MendCopiesAsync(Action<string> warn, CancellationToken ended)
+    {
+        async Task MendAsync(string key, Func<ReadOnlyMemory<byte>> contents)
+        {
+            byte[]? one = await Store.GetAsync(key, ended), spare = await Store.GetAsync(Spare + key, ended);
+            if (one is null || !one.AsSpan().ContainsAnyExcept((byte)0) || !one.AsSpan().SequenceEqual(spare))
+            {
+                warn($"{Address}/{key} or its spare copy was damaged or missing, and is written anew");
+                await PutTwiceAsync(Store, key, contents());
+            }
+        }
+
+        await MendAsync(ConfigKey, () => Config.ToFile());
+        if (_namingKey is { } naming)
+        {
+            await MendAsync(SealedKey, () => AgeFile.Encrypt(naming.ToFile(), Config.Recipients));
+        }
+    }
+
     /// <summary>Reads keys that an operator has named; what is wrong with them is a usage error.</summary>
     public static T ReadKeys<T>(Func<T> read)
     {

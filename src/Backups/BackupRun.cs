@@ -78,8 +78,8 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
 
     public TimeSpan CheckpointPause { get; init; } = UsualCheckpointPause;
 
-    /// <summary>Ends the check of older packs, so that there is time left for the backup.</summary>
-    public CancellationToken CheckLimit { get; init; }
+    /// <summary>The runs of one command share it.</summary>
+    public CheckTime CheckTime { get; init; } = new();
 
     /// <summary>Is told of an earlier backup that has turned out to be damaged.</summary>
     public Func<string, Task> OnDamaged { get; init; } = _ => Task.CompletedTask;
@@ -99,6 +99,10 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         IReadOnlyList<BackupInput> inputs, CancellationToken ended)
     {
         await UpgradeAsync();
+
+        // A key that may only add objects cannot mend them, and must still make its backups.
+        await repository.MendCopiesAsync(attendance.Warn, ended)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         VolumeId[] volumes = [.. inputs.Select(input => input.Image.Mark.Volume)];
         _hasLeftovers = await _unfinished.BeginAsync(volumes, ended);
         ChunkIndex stock = await repository.StockAsync(ended);
@@ -155,21 +159,30 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         long began = attendance.Time.GetTimestamp();
         IFrozenImage image = transfer.Image;
         (Increment? last, string? whyFull) = Rewrites ? default : await FindParentAsync(image, source, ended);
-        var check = new PackCheck(repository, transfer, attendance, CheckLimit);
+        var check = new PackCheck(repository, transfer, attendance, CheckTime);
         int damaged = last is null ? 0 : await check.RunAsync(last, source.TakenAt, ended);
-        if (damaged > 0)
+        if (damaged > 0 || check.HasFoundLosses)
         {
             await OnDamaged(last!.Parent.Id);
-            attendance.Warn($"{last.Parent.Id} has damaged packs, so older backups may have too. The new " +
-                $"one does without them; to see which are whole: {repository.VerifyLine}");
+            attendance.Warn(
+                $"{last.Parent.Id} has damaged or missing packs, so older backups may have too. " +
+                $"The new one does without them; to see which are whole: {repository.VerifyLine}");
         }
 
         Increment? since = ReadsAll ? null : last;
         whyFull = ReadsAll || Rewrites ? "that was asked for" : whyFull;
+        IReadOnlyList<ByteRange> data = await image.DataAsync(ended);
+
+        // Only a first backup has checkpoints, and a schedule's first one is often of an empty volume.
+        if (whyFull is null && since!.IsNearlyAllOf(data))
+        {
+            (since, whyFull) = (await CheckpointOfAsync(image, ended), "nearly all data has changed");
+        }
+
         var manifest = new Manifest(source, image.SizeBytes, image.BlockBytes, image.Mark, PackLayout.Empty);
         try
         {
-            manifest = await StorePacksAsync(transfer, manifest, since, ended);
+            manifest = await StorePacksAsync(transfer, manifest, data, since, ended);
         }
         catch
         {
@@ -198,12 +211,13 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
     }
 
     private async Task<Manifest> StorePacksAsync(
-        BackupTransfer transfer, Manifest head, Increment? since, CancellationToken ended)
+        BackupTransfer transfer, Manifest head, IReadOnlyList<ByteRange> data, Increment? since,
+        CancellationToken ended)
     {
         var checkpoints = new Checkpoints(
             _unfinished, head, since?.Parent.SizeBytes ?? 0, CheckpointPause, attendance.Time);
         IReadOnlyList<SectionEntry> sections = await new PackedWriter(repository, transfer, checkpoints)
-            .StoreAsync(await transfer.Image.DataAsync(ended), since, ended);
+            .StoreAsync(data, since, ended);
 
         // The section of a checkpoint has an index that no backup needs.
         _hasLeftovers |= checkpoints.HasSaved;
@@ -227,16 +241,24 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
                 return (since, null);
             }
 
+            if (problem is not null)
+            {
+                await OnDamaged(name);
+                attendance.Warn($"backup {name} is not whole: {problem}");
+            }
+
             whyFull ??= WhyUnusable(name, parent, problem, image);
         }
 
-        // A checkpoint is an interrupted run, or the backup from which the volume was restored.
-        Increment? known = await IncrementOfAsync(
-            image, await _unfinished.CheckpointOfAsync(image.Mark.Volume, ended), ended);
+        Increment? known = await CheckpointOfAsync(image, ended);
         bool isBackup =
             known is not null && await repository.ReadHeadAsync(known.Parent.Id, ended) is not null;
         return (known, isBackup ? null : whyFull ?? "it is the first backup of this volume here");
     }
+
+    // A checkpoint is an interrupted run, or the backup from which the volume was restored.
+    private async Task<Increment?> CheckpointOfAsync(IFrozenImage image, CancellationToken ended) =>
+        await IncrementOfAsync(image, await _unfinished.CheckpointOfAsync(image.Mark.Volume, ended), ended);
 
     private static string WhyUnusable(string name, Manifest? parent, string? problem, IFrozenImage image)
     {

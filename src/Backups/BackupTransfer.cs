@@ -4,7 +4,17 @@ using Ublk.Replication.Snapshots;
 namespace Ublk.Backups;
 
 /// <summary>An earlier backup, and what has changed since.</summary>
-internal sealed record Increment(Manifest Parent, PackLayout Layout, IReadOnlyList<ByteRange> Changed);
+internal sealed record Increment(Manifest Parent, PackLayout Layout, IReadOnlyList<ByteRange> Changed)
+{
+    /// <summary>Whether it is large, and saves less than a tenth of a volume's data.</summary>
+    public bool IsNearlyAllOf(IReadOnlyList<ByteRange> data)
+    {
+        long bytes = data.Sum(range => range.LengthBytes);
+        long saved = DataRanges.Without(DataRanges.Common(data, [new(0, Parent.SizeBytes)]), Changed)
+            .Sum(range => range.LengthBytes);
+        return bytes > SegmentIndex.SegmentBytes && saved < bytes / 10;
+    }
+}
 
 /// <summary>Does and counts the reads and uploads of one backup. Thread-safe.</summary>
 /// <param name="stock">What the repository had when the run began.</param>

@@ -14,7 +14,14 @@ namespace Ublk.Backups;
 /// <param name="IsDryRun">Whether nothing was deleted.</param>
 internal sealed record PruneReport(
     IReadOnlyList<string> Deleted, IReadOnlyList<string> Kept, int DeletedChunks, long FreedBytes,
-    long UnfinishedBytes, bool IsDryRun);
+    long UnfinishedBytes, bool IsDryRun)
+{
+    /// <summary>The backups that stay and are not whole.</summary>
+    internal IReadOnlyList<string> Damaged { get; init; } = [];
+
+    /// <summary>Why older backups and objects stay than was asked for; null if none do.</summary>
+    internal string? Obstacle { get; init; }
+}
 
 /// <summary>What an operator wants deleted, with the chunks that only those backups need.</summary>
 /// <param name="Volume">The volume that <paramref name="Keep"/> applies to; null for each volume.</param>
@@ -39,8 +46,14 @@ internal sealed record PruneRequest(
 /// <summary>Deletes backups, and then the chunks and packs that no other needs.</summary>
 internal sealed class Pruning(BackupRepository repository, Attendance attendance)
 {
+    private const string Unreadable = "it cannot be read";
+
     // Well within the margin of the lock: a deletion that is still being retried later could hit a run.
     private static readonly TimeSpan s_deletionLimit = LockName.Life / 5;
+
+    // For each backup of which nobody can tell what it needs, the reason.
+    private readonly SortedDictionary<string, string> _unknown = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _damaged = new(StringComparer.Ordinal);
 
     /// <summary>Deletes what earlier runs have left, unless the repository is in use or refuses.</summary>
     /// <param name="isFull">Whether the space is needed more than what unfinished runs have stored.</param>
@@ -49,7 +62,8 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
     {
         async Task PruneAsync()
         {
-            if (isFull || await new UnfinishedRuns(repository).OverAsync(oldest: default, ended) is not [])
+            if (isFull ||
+                await new UnfinishedRuns(repository).OverAsync(default, givesUpAll: false, ended) is not [])
             {
                 _ = await new Pruning(repository, new Attendance(time, Wait: TimeSpan.Zero)).RunAsync(
                     new(Volume: null, Keep: null, [], TakesUnfinished: false) { GivesUpRuns = isFull },
@@ -60,46 +74,63 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         await PruneAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    /// <summary>Prunes, or says what that would do.</summary>
-    /// <exception cref="DamageException">A manifest is damaged; nothing is deleted.</exception>
+    /// <summary>Prunes, or says what that would do. Once for each instance.</summary>
     public async Task<PruneReport> RunAsync(PruneRequest request, bool isDryRun, CancellationToken ended)
     {
         RepositoryLock held = await LockAsync(request, isDryRun, ended);
         await using var releasing = held;
-        IReadOnlyList<string> all = await repository.BackupsAsync(ended);
+        Dictionary<string, DateTimeOffset> written = await repository.BackupTimesAsync(ended);
+        string[] all = [.. written.Keys.Order(StringComparer.Ordinal)];
         HashSet<string> spared = await repository.ProtectedAsync(ended);
-        var expiry = new Expiry(
-            request, all, await HeadsAsync(request, all, ended), spared, attendance.Time.GetUtcNow());
-        List<RunPeriod> over = await new UnfinishedRuns(repository).OverAsync(
-            request.GivesUpRuns || request.TakesUnfinished ? DateTimeOffset.MaxValue
-                : attendance.Time.GetUtcNow() - UnfinishedRuns.Life, ended);
+        Dictionary<string, Manifest> heads = await HeadsAsync(request, all, ended);
+        DateTimeOffset now = attendance.Time.GetUtcNow();
+        var expiry =
+            new Expiry(request, [.. all.Where(name => !_unknown.ContainsKey(name))], heads, spared, now);
+        var runs = new UnfinishedRuns(repository);
+        List<RunPeriod> over = await runs.OverAsync(
+            now - UnfinishedRuns.Life, request.GivesUpRuns || request.TakesUnfinished, ended);
 
         // Damage only ever keeps more. An operator is also told of the objects that no backup needs.
-        if (request.Owners.Count > 0 && over is [] && expiry.Kept(damaged: []).Count == all.Count)
+        if (request.Owners.Count > 0 && over is [] && expiry.Kept(damaged: []).Count == all.Length)
         {
             return new PruneReport([], all, 0, 0, 0, isDryRun);
         }
 
         ChunkIndex stock = await repository.StockAsync(ended);
-        HashSet<string> kept = await MarkAsync(expiry, stock, all, ended);
-        string[] deleted = [.. all.Where(name => !kept.Contains(name))];
-        HashSet<ChunkName> unused = await ReleaseAsync(deleted, request, stock, all, ended);
+        (HashSet<string> kept, HashSet<ChunkName> unused) =
+            await ChooseAsync(request, expiry, stock, written, ended);
+        List<RunPeriod> finished = await runs.FinishedAsync(ended);
         unused.UnionWith(
             from one in stock.Objects
-            where !one.Value.IsNeeded
-            where over.Exists(period => period.From <= one.Value.Written && one.Value.Written <= period.To)
+            where !one.Value.IsNeeded && over.Exists(period => period.Covers(one.Value.Written))
+            where !finished.Exists(period => period.Covers(one.Value.Written))
             select one.Key);
+        DateTimeOffset? pinned = PinnedUntil(written);
+        _ = unused.RemoveWhere(name => stock.Objects[name].Written <= pinned);
+        string[] deleted = [.. all.Where(name => !kept.Contains(name))];
         long freedBytes = unused.Sum(name => (long)stock.Objects[name].SizeBytes);
         long unneededBytes = stock.Objects.Values.Where(one => !one.IsNeeded).Sum(one => (long)one.SizeBytes);
         var report = new PruneReport(
             deleted, [.. all.Where(kept.Contains)], unused.Count, freedBytes,
-            unneededBytes - freedBytes, isDryRun);
-        if (isDryRun)
+            pinned is null ? unneededBytes - freedBytes : 0, isDryRun)
         {
-            return report;
+            Damaged = [.. _damaged.Union(_unknown.Keys, StringComparer.Ordinal)], Obstacle = Obstacle(),
+        };
+        if (!isDryRun)
+        {
+            await DeleteAllAsync(deleted, unused, stock, spared, held, ended);
+            await DeleteAsync(
+                [.. over.SelectMany(period => period.Keys)], repository.Store.DeleteAsync, held, ended);
         }
 
-        // In this order, a crash leaves no backup without its data, and no damaged object without its note.
+        return report;
+    }
+
+    // In this order, a crash leaves no backup without its data, and no damaged object without its note.
+    private async Task DeleteAllAsync(
+        string[] deleted, HashSet<ChunkName> unused, ChunkIndex stock, HashSet<string> spared,
+        RepositoryLock held, CancellationToken ended)
+    {
         await DeleteAsync(deleted, repository.DeleteBackupAsync, held, ended);
         await DeleteAsync(
             [.. unused.Select(name => repository.KeyOf(name, stock.Objects[name].IsPack))],
@@ -114,9 +145,6 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
             await repository.Store.ListAsync(DirectoryStore.Unfinished, ended).Select(found => found.Key)
                 .Where(DirectoryStore.IsUnfinished).ToListAsync(ended),
             repository.Store.DeleteAsync, held, ended);
-        await DeleteAsync(
-            [.. over.SelectMany(period => period.Keys)], repository.Store.DeleteAsync, held, ended);
-        return report;
     }
 
     private async Task<RepositoryLock> LockAsync(PruneRequest request, bool isDryRun, CancellationToken ended)
@@ -157,17 +185,33 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         await foreach ((string name, Manifest? head) in repository.ReadHeadsAsync(
             request.Keep is null ? [] : all.Except(request.Delete, StringComparer.Ordinal), ended))
         {
-            heads[name] = head?.Id == name ? head
-                : (await repository.TryReadAsync(name, ended)).Manifest ??
-                    throw await RefusalAsync(name, all, ended);
+            (Manifest? whole, string? problem) =
+                head?.Id == name ? (head, null) : await repository.TryReadAsync(name, ended);
+            if (whole is null)
+            {
+                _unknown[name] = problem ?? Unreadable;
+                continue;
+            }
+
+            heads[name] = whole;
         }
 
         return heads;
     }
 
+    // A backup needs nothing that was written after it. So if its needs are unknown, all until then stays.
+    private DateTimeOffset? PinnedUntil(Dictionary<string, DateTimeOffset> written) =>
+        _unknown.Keys.Max(name => (DateTimeOffset?)written[name]);
+
+    private string? Obstacle() => _unknown.Count == 0 ? null
+        : $"nobody can tell which data {Phrase.Some([.. _unknown.Keys])} may need " +
+            $"({_unknown.Values.First()}), so all that is older stays until that is mended or deleted; " +
+            $"see: qublk backup list {repository.Word}";
+
     // Reads each backup that stays, once. One that turns out to be damaged may keep an older one too.
-    private async Task<HashSet<string>> MarkAsync(
-        Expiry expiry, ChunkIndex stock, IReadOnlyList<string> all, CancellationToken ended)
+    private async Task<(HashSet<string> Kept, HashSet<ChunkName> Released)> ChooseAsync(
+        PruneRequest request, Expiry expiry, ChunkIndex stock, Dictionary<string, DateTimeOffset> written,
+        CancellationToken ended)
     {
         var needs = new BackupNeeds(repository, stock, name =>
         {
@@ -176,28 +220,39 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
                 stock.Objects[name] = found with { IsNeeded = true };
             }
         });
-        HashSet<string> kept = new(StringComparer.Ordinal), damaged = new(StringComparer.Ordinal);
-        while (expiry.Kept(damaged).Except(kept, StringComparer.Ordinal).ToArray() is [_, ..] unread)
+        HashSet<string> kept = new(StringComparer.Ordinal);
+        string[] Unread()
         {
-            await foreach (JudgedBackup backup in needs.JudgeAsync(unread, ended))
-            {
-                if (!backup.IsKnown)
-                {
-                    throw await RefusalAsync(backup.Name, all, ended);
-                }
-
-                _ = kept.Add(backup.Name);
-                _ = backup.Problem is not null && damaged.Add(backup.Name);
-            }
+            DateTimeOffset? pinned = PinnedUntil(written);
+            return [.. written.Keys.Where(name => written[name] <= pinned)
+                .Except(request.Delete, StringComparer.Ordinal)
+                .Union(expiry.Kept(_damaged), StringComparer.Ordinal).Except(kept, StringComparer.Ordinal)];
         }
 
-        return kept;
+        while (true)
+        {
+            for (string[] unread = Unread(); unread is not []; unread = Unread())
+            {
+                await foreach (JudgedBackup backup in needs.JudgeAsync(unread, ended))
+                {
+                    _ = kept.Add(backup.Name);
+                    _ = backup.Problem is not null && _damaged.Add(backup.Name);
+                    _ = !backup.IsKnown && _unknown.TryAdd(backup.Name, backup.Problem ?? Unreadable);
+                }
+            }
+
+            HashSet<ChunkName> released = await ReleaseAsync(
+                [.. written.Keys.Except(kept, StringComparer.Ordinal)], request, stock, ended);
+            if (Unread() is [])
+            {
+                return (kept, released);
+            }
+        }
     }
 
     // An object without any manifest stays here, because its manifest may be on its way.
     private async Task<HashSet<ChunkName>> ReleaseAsync(
-        string[] deleted, PruneRequest request, ChunkIndex stock, IReadOnlyList<string> all,
-        CancellationToken ended)
+        string[] deleted, PruneRequest request, ChunkIndex stock, CancellationToken ended)
     {
         bool IsUnneeded(ChunkName name) => stock.Objects.TryGetValue(name, out var found) && !found.IsNeeded;
         HashSet<ChunkName> unused = request.TakesUnfinished ? [.. stock.Objects.Keys.Where(IsUnneeded)] : [];
@@ -207,35 +262,11 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
             if (backup.Manifest is null && !request.Delete.Contains(backup.Name, StringComparer.Ordinal))
             {
                 // Its first lines, by which it has expired, may be wrong.
-                throw await RefusalAsync(backup.Name, all, ended);
+                _unknown[backup.Name] = backup.Problem ?? Unreadable;
             }
         }
 
         return unused;
-    }
-
-    // The advice names all such backups, because any one that is left would stop the next prune.
-    private async Task<DamageException> RefusalAsync(
-        string name, IReadOnlyList<string> all, CancellationToken ended)
-    {
-        var needs = new BackupNeeds(repository, new ChunkIndex());
-        List<string> damaged = [];
-        string? reason = null;
-        foreach (string other in all)
-        {
-            string? problem =
-                await needs.JudgeAsync(other, ended) is { IsKnown: false } unknown ? unknown.Problem : null;
-            reason = other == name ? problem : reason;
-            if (other == name || problem is not null)
-            {
-                damaged.Add(ShellWord.Quote(other));
-            }
-        }
-
-        return new DamageException(
-            $"nothing is deleted, as nobody can tell which data {name} needs: " +
-            $"{reason ?? "it cannot be read"}; put good copies back, or give up the damaged backups: " +
-            $"qublk backup prune {repository.Word} --delete {string.Join(" --delete ", damaged)}");
     }
 
     private async Task DeleteAsync<T>(

@@ -2,13 +2,19 @@ using Ublk.Common;
 
 namespace Ublk.Backups.Packs;
 
+/// <summary>What is left of the time for checks. A schedule stops a run after 20 hours.</summary>
+internal sealed class CheckTime
+{
+    public TimeSpan Left { get; set; } = TimeSpan.FromHours(6);
+}
+
 /// <summary>
 /// Reads a part of the packs that a run builds on, so that it stores again what has rotted. Each pack has a
 /// fixed moment in a cycle, and the first run after that moment reads it. So nothing needs to be remembered.
 /// </summary>
-/// <param name="limit">Ends the check. The other packs then wait for the next cycle.</param>
+/// <param name="time">When it is over, the other packs wait for the next cycle.</param>
 internal sealed class PackCheck(
-    BackupRepository repository, BackupTransfer transfer, Attendance attendance, CancellationToken limit)
+    BackupRepository repository, BackupTransfer transfer, Attendance attendance, CheckTime time)
 {
     /// <summary>Short enough that a nightly schedule checks all within a month.</summary>
     public static readonly TimeSpan Cycle = TimeSpan.FromDays(28);
@@ -18,6 +24,11 @@ internal sealed class PackCheck(
 
     /// <summary>The size of the packs that it has checked.</summary>
     public long ReadBytes { get; private set; }
+
+    /// <summary>
+    /// Whether the backup lacks a pack or an index, or has one that is known to be damaged.
+    /// </summary>
+    public bool HasFoundLosses { get; private set; }
 
     /// <summary>Whether a pack's moment lies after one time, and not after another.</summary>
     public static bool IsDue(ChunkName pack, DateTimeOffset after, DateTimeOffset until)
@@ -35,7 +46,9 @@ internal sealed class PackCheck(
             .ToLookup(pack => PackSeal.SizeOf(pack) is not null);
         var verification = new Verification(repository, attendance);
         List<ChunkName> damaged = [];
-        using var over = CancellationTokenSource.CreateLinkedTokenSource(limit, ended);
+        long began = attendance.Time.GetTimestamp();
+        using var limit = new CancellationTokenSource(time.Left, attendance.Time);
+        using var over = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, ended);
         try
         {
             await foreach ((ChunkName pack, bool isWhole) in ReadAhead.SelectAsync(
@@ -54,10 +67,12 @@ internal sealed class PackCheck(
         }
         catch (OperationCanceledException) when (!ended.IsCancellationRequested)
         {
-            attendance.Remark($"there is no time to check all that is due of {parent.Id}; to check all: " +
+            attendance.Warn($"there is no time to check all that is due of {parent.Id}; to check all: " +
                 repository.VerifyLine);
         }
 
+        time.Left -= TimeSpan.FromTicks(
+            Math.Min(time.Left.Ticks, attendance.Time.GetElapsedTime(began).Ticks));
         damaged.AddRange(verification.Damaged);
         foreach (ChunkName pack in damaged)
         {
@@ -78,6 +93,9 @@ internal sealed class PackCheck(
         await foreach ((SectionEntry entry, SectionIndex? section) in
             since.Layout.SectionsAsync(new(repository, parent.SizeBytes), ended))
         {
+            // A pack without a seal may have been taken out below.
+            HasFoundLosses |= section?.Packs.Any(
+                pack => PackSeal.SizeOf(pack) is not null && !transfer.Stock.Has(pack)) != false;
             foreach (ChunkName pack in (section?.Packs ?? []).Append(entry.Index.Holder)
                 .Where(pack => IsDue(pack, parent.Source.TakenAt, now) && transfer.Stock.Has(pack)))
             {

@@ -76,15 +76,15 @@ internal sealed class S3Server : IDisposable
         HttpMethod method, string target, ReadOnlyMemory<byte> body, ByteRange? part, S3Window? window,
         CancellationToken cancellationToken)
     {
-        int attempts = 0;
+        int attempts = 0, stalls = 0;
         Task<S3Reply> TryAsync(string region, CancellationToken token) =>
             window?.RunAsync(() => TryNowAsync(region, token), token) ?? TryNowAsync(region, token);
 
         async Task<S3Reply> TryNowAsync(string region, CancellationToken token)
         {
-            // Buffers on the way hide how a slow upload advances, so each further attempt may take longer.
+            // Buffers on the way hide how a slow upload advances, so it gets more time after each stall.
             TimeSpan patience = TimeSpan.FromSeconds(Math.Min(
-                s_stallLimit.TotalSeconds * (1 << Math.Min(attempts, Retries)),
+                s_stallLimit.TotalSeconds * (1 << Math.Min(stalls, Retries)),
                 s_stallLimit.TotalSeconds + (body.Length / SlowestBytesPerSecond)));
             using var stall = new CancellationTokenSource(patience, _time);
             void Advance() => stall.CancelAfter(patience);
@@ -94,7 +94,14 @@ internal sealed class S3Server : IDisposable
 
             // A server that refuses an upload may hang up without reading it. Asked first, it says why.
             request.Headers.ExpectContinue = attempts++ > 0 && !body.IsEmpty;
-            return await ExchangeAsync(request, Advance, stall.Token, token);
+            try
+            {
+                return await ExchangeAsync(request, Advance, stall.Token, token);
+            }
+            finally
+            {
+                stalls += stall.IsCancellationRequested ? 1 : 0;
+            }
         }
 
         return await _retrying.ExecuteAsync(
@@ -200,14 +207,13 @@ internal sealed class S3Server : IDisposable
         string cause = failure.GetBaseException().Message.TrimEnd('.'), file = _credentials.FilePath;
         Uri endpoint = _credentials.Endpoint;
         IWebProxy proxies = HttpClient.DefaultProxy;
-        if (!endpoint.IsLoopback && !proxies.IsBypassed(endpoint) && proxies.GetProxy(endpoint) is { } proxy)
-        {
-            cause += $" (through the proxy {proxy.Authority}; no_proxy={endpoint.Host} avoids that)";
-        }
-
+        string way = endpoint.IsLoopback || proxies.IsBypassed(endpoint) ||
+            proxies.GetProxy(endpoint) is not { } proxy
+            ? "" : $" (through the proxy {proxy.Authority}; no_proxy={endpoint.Host} avoids that)";
+        cause += way;
         return failure switch
         {
-            OperationCanceledException => new("does not answer in time") { IsPassing = true },
+            OperationCanceledException => new($"does not answer in time{way}") { IsPassing = true },
             HttpRequestException { HttpRequestError: HttpRequestError.ConfigurationLimitExceeded } =>
                 new("answers with more bytes than any object of a repository has"),
             _ when _hasAnswered => new($"does not answer: {cause}") { IsPassing = true },

@@ -82,6 +82,8 @@ internal sealed class BackupCheckCommands
                 ];
                 IReadOnlyList<BackupState> states = await session.AttendAsync("listing", repository,
                     attendance => new Verification(repository, attendance).ListAsync(all, session.Ended));
+                await session.RecordDamageAsync(
+                    repository.Address, [.. states.Where(one => !one.IsWhole).Select(one => one.Backup)]);
                 return await AnswerAsync(session, repository, Listed, states, wanted);
             });
     }
@@ -265,6 +267,11 @@ internal sealed class BackupCheckCommands
         await session.RecordDamageAsync(
             repository.Address,
             [.. results.Where(one => !one.State.IsWhole).Select(one => one.State.Backup)]);
+        if (results.All(one => one.State.IsWhole))
+        {
+            await session.ReviewDamageAsync(repository);
+        }
+
         string verified = isQuick ? Listed : Read;
         _ = await AnswerAsync(session, repository, isTrial ? Restored : verified, [.. results.Select(Shown)]);
         return results;

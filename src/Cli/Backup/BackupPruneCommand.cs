@@ -148,10 +148,13 @@ internal sealed class BackupPruneCommand(CompletionNames names)
         if (!isDryRun)
         {
             await session.RecordLossesAsync(repository.Address, report.Deleted, "was deleted");
+            await session.RecordDamageAsync(repository.Address, report.Damaged);
+            await session.ReviewDamageAsync(repository);
         }
 
-        return session.Output.Answer(
+        int code = session.Output.Answer(
             !isDryRun && report.Deleted.Count + report.DeletedChunks > 0, report,
             BackupJson.Default.PruneReport, Show);
+        return report.Obstacle is { } obstacle ? session.Output.Fail(ExitCode.BadImage, obstacle) : code;
     }
 }

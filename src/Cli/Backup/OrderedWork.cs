@@ -94,8 +94,14 @@ internal class OrderedWork(
         {
             Owners = [.. Volumes.Select(OwnerOf)],
         };
-        _ = await WatchAsync(
+        PruneReport report = await WatchAsync(
             "pruning", attendance => new Pruning(repository, attendance).RunAsync(request, false, Ended));
+        await RecordDamageAsync(repository.Address, report.Damaged);
+        await ReviewDamageAsync(repository);
+        if (report.Obstacle is { } obstacle)
+        {
+            tell(new() { Warning = obstacle });
+        }
     }
 
     private async Task TryRestoreAsync()

@@ -77,9 +77,32 @@ internal abstract class RepositoryAccess(TimeProvider time, CancellationToken en
             }
         });
 
-    /// <inheritdoc cref="RecordLossesAsync"/>
-    public Task RecordDamageAsync(string repository, IReadOnlyList<string> backups) =>
-        RecordLossesAsync(repository, backups, "is damaged");
+    /// <summary>Tells the cluster, if one answers, of damaged backups.</summary>
+    public async Task RecordDamageAsync(string repository, IReadOnlyList<string> backups)
+    {
+        ILookup<string, string> byVolume = backups.ToLookup(BackupNames.VolumeOf, StringComparer.Ordinal);
+        await TellAsync(backups is not [], volume => Task.FromResult(
+            byVolume[volume.Name].Max(StringComparer.Ordinal) is { } newest &&
+            BackupTables.GoodOnesOf(volume).Any(good => good.Repository == repository)
+                ? CheckOf(repository, newest, isDamaged: true) : null));
+        await RecordLossesAsync(repository, backups, "is damaged");
+    }
+
+    /// <summary>Withdraws what the cluster knows of damaged backups that are mended or gone.</summary>
+    public Task ReviewDamageAsync(BackupRepository repository) => TellAsync(hasNews: true, async volume =>
+    {
+        if (volume.DamagedBackup is not { Backup: { } known } shown || shown.Repository != repository.Address)
+        {
+            return null;
+        }
+
+        string[] own = [.. (await repository.BackupsAsync(Ended)).Where(
+            name => BackupNames.VolumeOf(name) == BackupNames.VolumeOf(known))];
+        IReadOnlyList<BackupState> states =
+            await new Verification(repository, new(Time, TimeSpan.Zero)).ListAsync(own, Ended);
+        string? newest = states.LastOrDefault(one => !one.IsWhole)?.Backup;
+        return newest == known ? null : CheckOf(repository.Address, newest, isDamaged: newest is not null);
+    });
 
     /// <summary>The same if a failure is that of a damaged backup.</summary>
     public async Task RecordDamageAsync(Exception failure)
@@ -94,36 +117,15 @@ internal abstract class RepositoryAccess(TimeProvider time, CancellationToken en
     /// Tells the cluster, if one answers, which of the backups that it shows as the last good ones are lost.
     /// </summary>
     /// <param name="how">Follows a backup's name.</param>
-    public async Task RecordLossesAsync(string repository, IReadOnlyList<string> backups, string how)
-    {
-        if (backups is [])
-        {
-            return;
-        }
-
-        using var limit = new CancellationTokenSource(s_recordLimit, Time);
-        try
-        {
-            using AdminClient cluster = Connect();
-            foreach (VolumeView volume in await cluster.CallAsync(VolumeApi.Volumes, limit.Token))
-            {
-                if (BackupTables.GoodOnesOf(volume).FirstOrDefault(
-                    good => good.Repository == repository &&
-                    backups.Contains(good.Backup, StringComparer.Ordinal)) is { Backup: var lost })
+    public Task RecordLossesAsync(string repository, IReadOnlyList<string> backups, string how) =>
+        TellAsync(backups is not [], volume => Task.FromResult(
+            BackupTables.GoodOnesOf(volume)
+                .Where(good => good.Repository == repository)
+                .Where(good => backups.Contains(good.Backup, StringComparer.Ordinal))
+                .Select(lost => new BackupOutcome
                 {
-                    _ = await RecordAsync(cluster, volume.Name, new BackupOutcome
-                    {
-                        Repository = repository, Backup = lost, Problem = $"backup {lost} {how}",
-                    });
-                }
-            }
-        }
-        catch (Exception failure)
-            when (failure is CommandException or IOException or OperationCanceledException)
-        {
-            // These commands need no cluster.
-        }
-    }
+                    Repository = repository, Backup = lost.Backup, Problem = $"backup {lost.Backup} {how}",
+                }).FirstOrDefault()));
 
     /// <summary>
     /// Tells the cluster how it went, for 'qublk status'; returns why that has failed, or null.
@@ -148,4 +150,36 @@ internal abstract class RepositoryAccess(TimeProvider time, CancellationToken en
     }
 
     protected abstract Task<T> WatchAsync<T>(string title, Func<Attendance, Task<T>> work);
+
+    private static BackupOutcome CheckOf(string repository, string? backup, bool isDamaged) => new()
+    {
+        Repository = repository, IsCheck = true, Backup = backup,
+        Problem = isDamaged ? $"backup {backup} is damaged" : null,
+    };
+
+    private async Task TellAsync(bool hasNews, Func<VolumeView, Task<BackupOutcome?>> newsOf)
+    {
+        if (!hasNews)
+        {
+            return;
+        }
+
+        using var limit = new CancellationTokenSource(s_recordLimit, Time);
+        try
+        {
+            using AdminClient cluster = Connect();
+            foreach (VolumeView volume in await cluster.CallAsync(VolumeApi.Volumes, limit.Token))
+            {
+                if (await newsOf(volume) is { } news)
+                {
+                    _ = await RecordAsync(cluster, volume.Name, news);
+                }
+            }
+        }
+        catch (Exception failure)
+            when (failure is CommandException or IOException or OperationCanceledException)
+        {
+            // These commands need no cluster.
+        }
+    }
 }

@@ -1,4 +1,5 @@
 using Ublk.Backups;
+using Ublk.Backups.Packs;
 using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
@@ -23,9 +24,6 @@ internal sealed record RunChoices(string? NamingKeyFile, long? BytesPerSecond)
 /// <summary>Cuts volumes of a cluster, stores their backups, and tells the cluster of each.</summary>
 internal sealed class VolumeBackups(RepositoryAccess session, AdminClient cluster, RunChoices choices)
 {
-    // A schedule stops a run after 20 hours.
-    private static readonly TimeSpan s_checkLimit = TimeSpan.FromHours(6);
-
     private readonly HashSet<string> _recorded = new(StringComparer.Ordinal);
 
     /// <summary>Backs up groups at one moment. One that fails does not stop the others.</summary>
@@ -42,6 +40,7 @@ internal sealed class VolumeBackups(RepositoryAccess session, AdminClient cluste
             repository.Bandwidth = choices.BytesPerSecond is { } rate ? new(rate, session.Time) : null;
             IReadOnlyList<RunReport> reports = await LockedAsync(groups, repository);
             await Pruning.TidyAsync(repository, isFull: false, session.Time, session.Ended);
+            await session.ReviewDamageAsync(repository);
             return reports;
         }
         catch (Exception failure)
@@ -55,7 +54,7 @@ internal sealed class VolumeBackups(RepositoryAccess session, AdminClient cluste
     private async Task<IReadOnlyList<RunReport>> LockedAsync(
         ReadingRequest[][] groups, BackupRepository repository)
     {
-        using var checkLimit = new CancellationTokenSource(s_checkLimit, session.Time);
+        var checkTime = new CheckTime();
         BackupRun RunOf(ReadingRequest[] group, Attendance attendance, RepositoryLock held)
         {
             int before = Array.IndexOf(groups, group);
@@ -63,7 +62,7 @@ internal sealed class VolumeBackups(RepositoryAccess session, AdminClient cluste
             return new(repository, held, attendance with { Progress = Show })
             {
                 ReadsAll = choices.ReadsAll, Rewrites = choices.Rewrites, Protects = choices.Protects,
-                CheckLimit = checkLimit.Token,
+                CheckTime = checkTime,
                 OnDamaged = backup => session.RecordDamageAsync(repository.Address, [backup]),
             };
         }

@@ -248,6 +248,9 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>The last backup that failed; null if there is none, or a good one has followed.</summary>
     public BackupOutcome? LastBackupFailure { get; init; }
 
+    /// <summary>The newest backup that is known to be damaged; null for none.</summary>
+    public BackupOutcome? DamagedBackup { get; init; }
+
     /// <summary>The last trial restore, good or not; null for none.</summary>
     public BackupOutcome? LastTrialRestore { get; init; }
 

@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using Ublk.ControlPlane.Metadata;
 
 namespace Ublk.ControlPlane.Contracts;
@@ -169,6 +170,10 @@ internal sealed record BackupOutcome
 
     /// <summary>Whether it was a trial restore.</summary>
     public bool IsTrial { get; init; }
+
+    /// <summary>Whether it tells of the volume's newest damaged backup, or that there is none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsCheck { get; init; }
 
     /// <summary>The backup's name in the repository; null if it failed before it had one.</summary>
     public string? Backup { get; init; }

@@ -9,7 +9,7 @@ internal static class BackupCauses
 {
     /// <summary>The causes, most severe first.</summary>
     public static IReadOnlyList<Cause> All { get; } =
-        [For(Overdue), For(NodeAway), For(Failed), For(TrialFailed), For(NotEncrypted)];
+        [For(Overdue), For(NodeAway), For(Failed), For(TrialFailed), Damaged, For(NotEncrypted)];
 
     private static Cause For(Func<VolumeSituation, ScheduledBackup, IEnumerable<Finding>> cause) => s =>
         s.Phase is VolumePhase.Creating or VolumePhase.Deleting
@@ -89,6 +89,18 @@ internal static class BackupCauses
                 $"the last trial restore of volume {s.Volume}{From(schedule)} " +
                 $"failed{Phrase.InParentheses(problem)}, so its backups may be useless. It is tried again " +
                 "after a week; to do so now, fix the cause and set the schedule again.",
+                OperatorCommand.ShowBackups(s.Volume));
+        }
+    }
+
+    private static IEnumerable<Finding> Damaged(VolumeSituation s)
+    {
+        if (s.Phase != VolumePhase.Deleting && s.Facts.Record.Backups?.Damaged is { Id: { } backup } damaged)
+        {
+            yield return Findings.Of(FindingCode.BackupDamaged, Severity.Warning,
+                $"backup {Phrase.OneLine(backup)} of volume {s.Volume} in " +
+                $"{Phrase.OneLine(damaged.Repository)} is damaged, and older ones may be too. 'backup " +
+                "list' shows which. This stays until they are mended, pruned or deleted.",
                 OperatorCommand.ShowBackups(s.Volume));
         }
     }

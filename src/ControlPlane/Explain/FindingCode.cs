@@ -341,6 +341,10 @@ internal static partial class FindingCode
     /// <remarks>Fix the cause that the finding names. <c>backup schedule run</c> retries at once.</remarks>
     public const string BackupFailed = "backup-failed";
 
+    /// <summary>A stored backup cannot be restored whole. Newer ones may be good.</summary>
+    /// <remarks><c>qublk backup list REPO</c> shows which. It ends when they are mended or gone.</remarks>
+    public const string BackupDamaged = "backup-damaged";
+
     /// <summary>The last trial restore failed. The backups may be useless.</summary>
     /// <remarks><c>qublk backup verify REPO</c> says which backups are intact.</remarks>
     public const string TrialRestoreFailed = "trial-restore-failed";

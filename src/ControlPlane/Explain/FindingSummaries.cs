@@ -7,6 +7,7 @@ internal static class FindingSummaries
     {
         [FindingCode.AttachedOnLeaving] = "the host is being drained, or is in maintenance",
         [FindingCode.AttachedSilent] = "the host does not answer, and a takeover is not safe now",
+        [FindingCode.BackupDamaged] = "a stored backup is damaged",
         [FindingCode.BackupFailed] = "the last scheduled backup failed",
         [FindingCode.BackupNodeAway] = "no node makes the scheduled backups",
         [FindingCode.BackupOverdue] = "a backup is overdue",

@@ -16,7 +16,8 @@ internal static class CommandLevels
         RaiseLevel or
         ChangeExpiry or DeleteSnapshot { ExpiresAt: not null } or
         BeginJob { Job: { StoredKind: not null } or { StoredReplica: not null } or { WasCancelled: true } } or
-        RecordBackup { Result.IsCancelled: true } or
+        RecordBackup { Result.IsCancelled: true } or RecordBackup { Work: BackupWork.Check } or
+        MoveBackups { Former: { TimeZone: not null } or { BytesPerSecond: not null } } or
         CreateVolume { Restore.IsOfBackup: true } or CreateVolume { Original.IsOfBackup: true } or
         AcceptLoss { Unfinished.Restore.IsOfBackup: true } or
         RecordRestore { Span.Restore.IsOfBackup: true } or
@@ -35,6 +36,7 @@ internal static class CommandLevels
             ServiceAddress.Parse(address)?.Interface is not null) ||
         (command is BeginJob { Job.Steps: { } begun } && begun.Any(IsNew)) ||
         (command is ReplaceNode { Steps: { } steps } && steps.Any(IsNew)) ||
+        (command is PromoteStandby { Rollbacks: { } back } && back.Any(one => one?.IsOfBackup == true)) ||
         (command is BeginRollback { Volumes: { } parts } &&
             parts.Any(one => one?.Restore?.IsOfBackup == true)) ||
         (command is RecordSnapshots { Snapshots: { } all } &&

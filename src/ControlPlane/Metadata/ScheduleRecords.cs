@@ -139,6 +139,9 @@ internal sealed record BackupHistory
     /// <summary>The last trial restore, good or not.</summary>
     public BackupResultRecord? LastTrial { get; init; }
 
+    /// <summary>The newest backup that is known to be damaged; a new good one does not end that.</summary>
+    public BackupResultRecord? Damaged { get; init; }
+
     /// <summary>The schedule's last run, good or not; null if it has not run into this repository.</summary>
     public BackupResultRecord? LastRun { get; init; }
 
@@ -163,6 +166,7 @@ internal sealed record BackupHistory
                 this with { LastGood = result, LastFailure = null },
             BackupWork.Backup => this with { LastFailure = result },
             BackupWork.Trial => this with { LastTrial = result },
+            BackupWork.Check => this with { Damaged = result.Problem is null ? null : result },
 
             // Not if it is sent again, or if the schedule was changed while it ran.
             BackupWork.Run when result != LastRun && result.Repository == schedule?.Repository => this with
@@ -197,6 +201,8 @@ internal enum BackupWork
     Trial,
     /// <summary>A run of the schedule: a backup, and the pruning after it.</summary>
     Run,
+    /// <summary>A look at the volume's stored backups.</summary>
+    Check,
 }
 
 /// <summary>Sets a volume's snapshot schedule.</summary>

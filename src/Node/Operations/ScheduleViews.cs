@@ -27,6 +27,7 @@ internal static class ScheduleViews
                 ? [.. each.Select(one => BackupResultsOf(one, now))] : null,
             LastBackup = OutcomeOf(volume.Backups?.UnlessLost(volume.Backups.LastGood), isTrial: false),
             LastBackupFailure = OutcomeOf(volume.Backups?.LastFailure, isTrial: false),
+            DamagedBackup = OutcomeOf(volume.Backups?.Damaged, isTrial: false),
             LastTrialRestore = OutcomeOf(volume.Backups?.LastTrial, isTrial: true),
         };
 

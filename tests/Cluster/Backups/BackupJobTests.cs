@@ -55,6 +55,31 @@ public sealed class BackupJobTests
     }
 
     [Fact]
+    public async Task AnOlderBackupsDamageIsShownUntilItIsGone()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode node = cluster.Alpha;
+            async Task<bool> IsShownAsync() => (await node.AskAsync("volume", "explain", "db", "--json"))
+                .Output.Contains("backup-damaged", StringComparison.Ordinal);
+            OneNodeRepository repository = await OneNodeRepository.MakeAsync(node);
+            (string older, _) = await repository.FillAndRunAsync(seed: 1);
+            string pack = Directory.GetFiles($"{repository.Root}/packs", "*", SearchOption.AllDirectories)
+                .MaxBy(path => new FileInfo(path).Length)!;
+            _ = await repository.FillAndRunAsync(seed: 2);
+            File.Delete(pack);
+            Assert.False(await IsShownAsync());
+            (await repository.AskAsync("list")).Done();
+            _ = await repository.RunAsync();
+            Assert.True(await IsShownAsync());
+            Assert.Contains("a stored backup is damaged", (await node.AskAsync("status")).Output);
+            (await repository.AskAsync("prune", "--delete", older, "--yes")).Done();
+            Assert.False(await IsShownAsync());
+        });
+    }
+
+    [Fact]
     public async Task AFileHoldsSchedulesWhoseSnapshotsAreOfOneMoment()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);

@@ -97,6 +97,45 @@ public sealed class BackupRunTests
         await repository.HoldsAsync(first.Backup, volume.Bytes);
     }
 
+    [Fact]
+    public async Task ARunMendsTheKeyThatRestoresNeedAndTellsOfAMissingPack()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true);
+        ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, Mebibyte, seed: 1);
+        await repository.RunAsync(volume);
+        await File.WriteAllTextAsync($"{repository.Root}/naming-key.age", "rot");
+        File.Delete($"{repository.Root}/spare/naming-key.age");
+        File.Delete(repository.LargestPack);
+        await repository.RunAsync(volume);
+        Assert.Collection(
+            repository.Warnings, text => Assert.Contains("naming-key.age", text),
+            text => Assert.Contains("missing packs", text));
+        await repository.HoldsAsync("db", volume.Bytes);
+    }
+
+    [Fact]
+    public async Task TheBackupAfterOneOfAnEmptyVolumeContinuesToo()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        var volume = new ChangingVolume(80 * Mebibyte);
+        await repository.RunAsync(volume);
+        repository.CheckpointPause = TimeSpan.Zero;
+        volume.Write(0, 80 * Mebibyte, seed: 1).BeforeRead = offset =>
+        {
+            if (offset >= 70 * Mebibyte)
+            {
+                throw new IOException("the cut was dropped");
+            }
+
+            return Task.CompletedTask;
+        };
+        _ = await Assert.ThrowsAsync<IOException>(() => repository.RunAsync(volume));
+        volume.BeforeRead = _ => Task.CompletedTask;
+        Assert.InRange(
+            (await repository.RunAsync(volume.Write(0, 512, seed: 2))).ReadBytes, 1, 18 * Mebibyte);
+        await repository.HoldsAsync("db", volume.Bytes);
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

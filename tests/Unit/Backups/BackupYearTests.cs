@@ -71,7 +71,7 @@ public sealed partial class BackupYearTests : IAsyncDisposable
             }
         }
 
-        Assert.Superset(new HashSet<string>(StringComparer.Ordinal) { "rot", "prune", "verify" }, _seen);
+        Assert.Superset(new HashSet<string>(StringComparer.Ordinal) { "rot", "verify" }, _seen);
         Assert.InRange(Directory.GetFiles($"{Root}/backups/db").Length, 2 * 3, 2 * 3 * (3 + 2 + 2));
     }
 
@@ -156,16 +156,14 @@ public sealed partial class BackupYearTests : IAsyncDisposable
         }
     }
 
-    // Advice works as it is printed, and costs no backup that can be restored.
+    // Advice works as it is printed, and deletes nothing.
     private async Task TypeAsync(string[] words)
     {
         _ = _seen.Add(words[0]);
-        foreach (string backup in words.Where(word => BackupNames.TimeOf(word) is not null))
-        {
-            Assert.Null(await TryReadAsync(backup));
-        }
-
+        string[] Backups() => Directory.GetFiles($"{Root}/backups", "*", SearchOption.AllDirectories);
+        string[] before = Backups();
         Ending typed = await TestRepository.QublkAsync(words, typed: "yes");
+        Assert.Equal(before, Backups());
         Assert.True(typed.Code is 0 or 7, $"{string.Join(' ', words)}: {typed.Error}");
     }
 

@@ -116,7 +116,8 @@ public sealed class PruneTests
         (await repository.AskAsync("prune", "--keep-last", "1", "--yes")).Is(0, "deleted 1 of 3");
 
         await File.WriteAllTextAsync($"{repository.Root}/backups/{newest.Backup}", "rubbish");
-        (await repository.AskAsync("prune", "--keep-last", "1", "--yes")).Is(7, $"--delete {newest.Backup}");
+        (await repository.AskAsync("prune", "--keep-last", "1", "--yes")).Is(
+            7, newest.Backup, "deleted 0 of 2");
         (await repository.AskAsync("prune", "--delete", newest.Backup, "--yes")).Is(0);
         await repository.HoldsAsync(whole.Backup, bytes);
     }
@@ -155,7 +156,28 @@ public sealed class PruneTests
     }
 
     [Fact]
-    public async Task OneCommandGivesUpAllDamagedManifestsAndStrayFilesStopNothing()
+    public async Task ABackupThatWasMadeBesideAnUnfinishedRunIsNoLeftover()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        ChangingVolume db = new ChangingVolume(Mebibyte).Write(0, 512, seed: 1);
+        ChangingVolume web = new ChangingVolume(Mebibyte) { Id = 8 }.Write(0, 512, seed: 2);
+        db.BeforeRead = _ => throw new IOException("the cut was dropped");
+        _ = await Assert.ThrowsAsync<IOException>(() => repository.RunAsync(db));
+        await repository.RunAsync(web, "web");
+        string manifests = $"{repository.Root}/backups/web", away = repository.PathOf("away");
+        Directory.Move(manifests, away);
+        db.BeforeRead = _ => Task.CompletedTask;
+        await repository.RunAsync(db);
+        (await repository.AskAsync("prune")).Is(0);
+        Directory.Move(away, manifests);
+        await repository.HoldsAsync("web", web.Bytes);
+
+        await repository.RunAsync(db);
+        Assert.Empty((string[])[.. repository.Files("leftovers"), .. repository.Files("finished")]);
+    }
+
+    [Fact]
+    public async Task DamagedManifestsKeepOnlyWhatIsOlderAndStrayFilesStopNothing()
     {
         using TestRepository repository = await TestRepository.MakeAsync();
         ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, 512, seed: 1);
@@ -168,10 +190,20 @@ public sealed class PruneTests
             await File.WriteAllTextAsync($"{repository.Root}/backups/{name}", "rubbish");
         }
 
-        string refusal = (await repository.AskAsync("prune", "--keep-last", "1", "--yes")).Is(7).Error;
-        string[] advised = refusal[refusal.IndexOf("--delete", StringComparison.Ordinal)..].Trim().Split(' ');
-        (await TestRepository.QublkAsync(["prune", repository.Root, .. advised], typed: "yes"))
-            .Is(0, "deleted 2 of 3");
+        DateTime earlier = DateTime.UtcNow.AddHours(-1);
+        Array.ForEach(repository.Files(""), file => File.SetLastWriteTimeUtc(file, earlier));
+        string[] older = repository.Packs;
+        await repository.RunAsync(volume.Write(0, Mebibyte, seed: 2));
+        await repository.RunAsync(volume.Write(0, Mebibyte, seed: 3));
+        int packs = repository.Packs.Length;
+        Ending pruned = (await repository.AskAsync("prune", "--keep-last", "1", "--yes"))
+            .Is(7, "deleted 1 of 5", "all that is older stays");
+        Assert.DoesNotContain("--delete", pruned.Error, StringComparison.Ordinal);
+        Assert.InRange(repository.Packs.Length, older.Length + 1, packs - 1);
+        Assert.All(older, pack => Assert.True(File.Exists(pack)));
+        string[] deletions = ["--delete", damaged[0], "--delete", damaged[1]];
+        (await TestRepository.QublkAsync(["prune", repository.Root, .. deletions], typed: "yes"))
+            .Is(0, "deleted 2 of 4");
         await repository.HoldsAsync("db", volume.Bytes);
     }
 

@@ -57,6 +57,10 @@ internal static class ClusterScenarios
         new("backup-node-silent", "degraded", BackedUp(hours: 80).Away("gamma")),
         new("backup-node-gone", "healthy", BackedUp(hours: 80, node: 9)),
         new("backup-node-away", "healthy", BackedUp(hours: 2, node: 9)),
+        new("backup-damaged", "healthy", BackedUp(hours: 1).Record(record => record with
+        {
+            Backups = record.Backups! with { Damaged = new(0, "/repo") { Id = "db/1", Problem = "rot" } },
+        })),
         new("trial-restore-failed", "healthy", BackedUp(hours: 2, trial: "fsck ended with exit code 4")),
         new("replicas-below-wanted", "degraded", Policies(new() { Goal = new(4, 3) })),
         new("replicas-below-wanted-spare", "degraded",

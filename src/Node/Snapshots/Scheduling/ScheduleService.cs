@@ -74,7 +74,12 @@ internal sealed class ScheduleService(ClusterAccess cluster, JobRegistry jobs, T
         {
             Id = result.Backup, Problem = result.Problem, DataBytes = result.DataBytes,
         };
-        BackupWork work = result.IsTrial ? BackupWork.Trial : BackupWork.Backup;
+        BackupWork work = result switch
+        {
+            { IsCheck: true } => BackupWork.Check,
+            { IsTrial: true } => BackupWork.Trial,
+            _ => BackupWork.Backup,
+        };
 
         // The backup of an old snapshot does not make the last good backup older.
         if (work == BackupWork.Backup && made.Problem is null &&
