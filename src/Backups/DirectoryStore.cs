@@ -21,6 +21,9 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
     private const long BatchBytes = 64 << 20;
     private const int BatchFiles = 1024;
 
+    // More than an index has. Such data is used once, so it does not stay in the page cache.
+    private const int LongBytes = 256 << 10;
+
     private const UnixFileMode Search =
         UnixFileMode.UserExecute | UnixFileMode.GroupExecute | UnixFileMode.OtherExecute;
     private const UnixFileMode Owner =
@@ -117,6 +120,11 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
         file.Position = part.OffsetBytes;
         byte[] bytes = GC.AllocateUninitializedArray<byte>((int)part.LengthBytes);
         int length = file.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false);
+        if (length >= LongBytes)
+        {
+            PageCache.Release(file.SafeFileHandle, part.OffsetBytes, length);
+        }
+
         return length == bytes.Length ? bytes : bytes[..length];
     }
 
@@ -139,6 +147,8 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
         {
             throw new SystemCallException($"sync {path}", result);
         }
+
+        PageCache.Release(handle);
     }
 
     private List<StoredObject> List(string folder, Stack<string> below)
@@ -250,6 +260,10 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
             Share = FileShare.ReadWrite, BufferSize = 0,
         });
         file.Write(bytes);
+        if (bytes.Length >= LongBytes)
+        {
+            PageCache.Release(file.SafeFileHandle);
+        }
     }
 
     // What is inside is open to the group as far as the directory itself is, and never to others.

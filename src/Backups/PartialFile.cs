@@ -10,6 +10,9 @@ internal sealed class PartialFile : IDisposable
     private const int NonceDigits = 12;
     private const int PageBytes = 4096;
 
+    // What lies so far behind a write has mostly reached the disk.
+    private const long LagBytes = 32 << 20;
+
     private readonly FileStream _file;
 
     /// <summary>Creates it, and deletes what killed processes have left under the same prefix.</summary>
@@ -75,6 +78,10 @@ internal sealed class PartialFile : IDisposable
 
             start = at + PageBytes;
         }
+
+        // The disk works meanwhile, and the same few pages serve again and again.
+        PageCache.Release(Handle, offsetBytes, bytes.Length);
+        PageCache.Release(Handle, Math.Max(0, offsetBytes - LagBytes), bytes.Length);
     }
 
     /// <summary>Makes its bytes durable. Unlike the runtime's flush, this reports every failure.</summary>

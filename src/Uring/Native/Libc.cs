@@ -146,6 +146,9 @@ internal static unsafe partial class Libc
     [LibraryImport("libc", EntryPoint = "syncfs", SetLastError = true)]
     public static partial int SyncFilesystem(int fd);
 
+    [LibraryImport("libc", EntryPoint = "posix_fadvise64")]
+    public static partial int Advise(int fd, long offset, long length, int advice);
+
     [LibraryImport("libc", EntryPoint = "fgetxattr", StringMarshalling = StringMarshalling.Utf8)]
     public static partial nint GetAttribute(int fd, string name, byte* value, nuint length);
 
