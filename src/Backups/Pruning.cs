@@ -1,5 +1,4 @@
 using Ublk.Common;
-using Ublk.Uring;
 
 namespace Ublk.Backups;
 

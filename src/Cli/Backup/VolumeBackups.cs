@@ -163,7 +163,8 @@ internal sealed class VolumeBackups(RepositoryAccess session, AdminClient cluste
     }
 
     // Tells the cluster of a failure, for the volumes that have no result yet.
-    private Task RecordAsync(IEnumerable<ReadingRequest> requests, string address, Exception failure) =>
+    private Task<string?[]> RecordAsync(
+        IEnumerable<ReadingRequest> requests, string address, Exception failure) =>
         Task.WhenAll(requests.Where(one => _recorded.Add(one.Volume)).Select(one => session.RecordAsync(
             cluster, one.Volume, new BackupOutcome { Repository = address, Problem = failure.Message })));
 

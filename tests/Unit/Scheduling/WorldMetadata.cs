@@ -28,7 +28,7 @@ internal sealed class WorldMetadata(ClusterWorld world) : IClusterMetadata
         return answer;
     }
 
-    public Task<ClusterState> ChangedAsync(ulong revision, CancellationToken cancellationToken)
+    public Task<ClusterState> ChangedAsync(ulong revision, CancellationToken cancellationToken = default)
     {
         lock (_lock)
         {
@@ -37,7 +37,8 @@ internal sealed class WorldMetadata(ClusterWorld world) : IClusterMetadata
         }
     }
 
-    public Task<CommandAnswer> ExecuteAsync(ClusterCommand command, CancellationToken cancellationToken)
+    public Task<CommandAnswer> ExecuteAsync(
+        ClusterCommand command, CancellationToken cancellationToken = default)
     {
         if (Refusals > 0)
         {
@@ -48,5 +49,6 @@ internal sealed class WorldMetadata(ClusterWorld world) : IClusterMetadata
         return Task.FromResult(Done(command));
     }
 
-    public Task<ClusterState> ReadAsync(CancellationToken cancellationToken) => Task.FromResult(State);
+    public Task<ClusterState> ReadAsync(CancellationToken cancellationToken = default) =>
+        Task.FromResult(State);
 }

@@ -1,5 +1,4 @@
 using Ublk.Backups;
-using Ublk.Common;
 using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
