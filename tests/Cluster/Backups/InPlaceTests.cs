@@ -156,11 +156,7 @@ public sealed class InPlaceTests
 
             string image = Directory.GetFiles(node.Data, "*.img", SearchOption.AllDirectories)
                 .MaxBy(path => new FileInfo(path).Length)!;
-            using (var file = File.OpenHandle(image, FileMode.Open, FileAccess.Write, FileShare.ReadWrite))
-            {
-                await RandomAccess.WriteAsync(file, new byte[16], 5 * Mebibyte);
-            }
-
+            await ImageFile.RotAsync(image, 5 * Mebibyte);
             (await repository.AskAsync("recover", [.. recover, "--except", "log"])).Done();
             AreSame(bytes, await node.BytesAsync("db"));
         });
