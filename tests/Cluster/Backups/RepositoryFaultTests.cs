@@ -115,7 +115,9 @@ public sealed class RepositoryFaultTests
 
         string[] prune = ["--keep-last", "1", "--yes"];
         string refusal = (await repository.AskAsync("prune", prune)).Refused(Damaged).Error;
-        Outcome pruned = await repository.Node.TypeAdviceAsync(refusal, "backup prune");
+        await repository.Node.TypeAdviceAsync(refusal, "backup list");
+        Outcome pruned =
+            (await repository.AskAsync("prune", "--delete", names[0], "--delete", names[1], "--yes")).Done();
         Assert.Contains("deleted 2 of 3", pruned.Output);
         (await repository.AskAsync("prune", prune)).Done();
     }

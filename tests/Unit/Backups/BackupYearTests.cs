@@ -172,8 +172,10 @@ public sealed partial class BackupYearTests : IAsyncDisposable
         foreach (ScheduledBackup one in cluster.Backups)
         {
             string volume = one.Volume.Id;
+
+            // A trial restore may have found it damaged since.
             Assert.True(
-                !mustBeNew || one.LastGood?.AtMs >= s_start.AddDays(night).ToUnixTimeMilliseconds(),
+                !mustBeNew || one.History.LastGood?.AtMs >= s_start.AddDays(night).ToUnixTimeMilliseconds(),
                 $"night {night}, {one.Volume.Name}: {one.LastFailure?.Problem}");
             byte[]? found = one.LastGood?.Id is { } good ? await TryReadAsync(good) : [];
             if (found is null)

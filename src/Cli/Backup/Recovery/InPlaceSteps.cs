@@ -3,6 +3,7 @@ using Ublk.Cli.Apply;
 using Ublk.Cli.Service;
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Explain;
 using Ublk.Wire.Blocks;
 
 namespace Ublk.Cli.Backup.Recovery;
@@ -91,11 +92,35 @@ internal sealed class InPlaceSteps(
     private IEnumerable<RecoveryStep> StepsOf(Manifest[] moment)
     {
         Task? restoring = null;
+        async Task RestoreAsync(string volume)
+        {
+            await (restoring ??= refill.RunAsync(moment, skipsUndo));
+            await ClearDamageAsync(volume);
+        }
+
         return moment.Select(backup => new RecoveryStep(
             "volume", backup.Source.Volume, $"{backup.Id}, in place, {HowOf(backup)}", RecoveryStep.Planned)
         {
-            RunAsync = () => restoring ??= refill.RunAsync(moment, skipsUndo),
+            RunAsync = () => RestoreAsync(backup.Source.Volume),
         });
+    }
+
+    // Only a scrub shows that the restore has removed known damage from every replica.
+    private async Task ClearDamageAsync(string volume)
+    {
+        Explanation now = await session.Cluster.CallAsync(VolumeApi.ExplainVolume.For(volume), session.Ended);
+        if (now.Volume.Replicas.All(replica => replica.Damage is null) &&
+            now.Findings.All(finding => finding.Code != FindingCode.ScrubNoMajority))
+        {
+            return;
+        }
+
+        using var wait = new CommandWait(session);
+        JobView scrub = await session.Cluster.CallAsync(VolumeApi.ScrubVolume.For(volume), session.Ended);
+        if (await session.WatchAsync(wait, scrub) is { Stage: JobStage.Failed } failed)
+        {
+            throw new CommandException(JobWatch.CodeOf(failed), $"it may still be damaged: {failed.Step}");
+        }
     }
 
     private string HowOf(Manifest backup) => (VolumeOf(backup).Restore, skipsUndo) switch
