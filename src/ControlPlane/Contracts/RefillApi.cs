@@ -8,8 +8,8 @@ namespace Ublk.ControlPlane.Contracts;
 /// <param name="Backup">What its status calls the backup meanwhile.</param>
 internal sealed record RefilledVolume(string Volume, string Backup)
 {
-    /// <summary>The size of the backup's MiB that have data, for a check of the free space.</summary>
-    public long DataBytes { get; init; }
+    /// <summary>The size of the backup's MiB that have data; null not to check the free space.</summary>
+    public long? DataBytes { get; init; }
 }
 
 /// <summary>Detached volumes whose contents the client replaces.</summary>
