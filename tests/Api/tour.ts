@@ -165,7 +165,7 @@ async function snapshots() {
 }
 
 async function refill(name: string, block: Buffer) {
-  const body = { volumes: [{ volume: name, backup: "tour" }], skipsUndo: true };
+  const body = { volumes: [{ volume: name, backup: "tour", dataBytes: MiB }], skipsUndo: true };
   const half = await ok(() => api.POST("/v1/refills", { body }));
   await ok(() => api.DELETE("/v1/refills/{fill}", { params: { path: { fill: half.id } } }));
   const path = { name, fill: (await ok(() => api.POST("/v1/refills", { body }))).id };
