@@ -237,7 +237,14 @@ public sealed partial class VolumePrimary : IVolumeEffects
 
     /// <summary>Frees the place of a learner that the cluster's metadata no longer lists.</summary>
     /// <param name="place">Its place; it has no session.</param>
-    public void Remove(int place) => _membership.Remove(place);
+    public void Remove(int place)
+    {
+        _membership.Remove(place);
+        if (place == _options.Local)
+        {
+            _volume?.ForgetLocal();
+        }
+    }
 
     /// <summary>
     /// Changes the voting replicas or grows the volume while serving: one step of the procedure in rule 18.

@@ -20,7 +20,6 @@ public sealed partial class VolumeMachine
     private readonly VolumeFlushes _flushes;
     private readonly VolumeWrites _writes;
     private readonly VolumeReads _reads;
-    private readonly int _local;
     private readonly VolumeClock _clock = new();
     private readonly HeartbeatPace _heartbeats;
     private long _nextIdleFlush = long.MinValue;
@@ -34,7 +33,6 @@ public sealed partial class VolumeMachine
     {
         _options = options;
         _effects = effects;
-        _local = local;
         _heartbeats = new HeartbeatPace(options.HeartbeatInterval);
         _requests = new HostRequests(options.MaxRequests, effects);
         _replicas = new ReplicaTable(configuration);
@@ -180,6 +178,13 @@ public sealed partial class VolumeMachine
         }
 
         Settle();
+    }
+
+    /// <summary>The local replica was removed. A peer may get its place, and must be read like any.</summary>
+    public void ForgetLocal()
+    {
+        _reads.ForgetLocal();
+        _writes.ForgetLocal();
     }
 
     /// <summary>A read has ended: of the local image, from a peer, or because the peer went away.</summary>

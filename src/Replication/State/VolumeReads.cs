@@ -18,7 +18,7 @@ internal sealed class VolumeReads
     private readonly IVolumeEffects _effects;
     private readonly Queue<ulong> _waiting;
     private readonly RangeIndex _reading;
-    private readonly int _local;
+    private int _local;
 
     // The peers whose grants have run out although the lease holds.
     private ReplicaMask _lapsed;
@@ -87,6 +87,8 @@ internal sealed class VolumeReads
         _local >= 0 && _replicas.Knowing.Has(_local) && !_writes.IsLocalBehind &&
         now < _replicas.LeaseUntil && !_writes.IsOpenIn(offsetBytes, lengthBytes) &&
         _replicas.IsSettled(offsetBytes, lengthBytes) && _effects.CanReadLocally(offsetBytes, lengthBytes);
+
+    public void ForgetLocal() => _local = -1;
 
     /// <summary>Retries waiting reads, after a lease renewal, a new source or a completed copy.</summary>
     public void Wake(long now)

@@ -90,6 +90,8 @@ internal sealed partial class VolumeWrites
         CountWhereWhole();
     }
 
+    public void ForgetLocal() => _local = -1;
+
     /// <summary>Goes on without the local replica if its disk hangs, and the others are enough.</summary>
     public void LeaveHungLocal()
     {

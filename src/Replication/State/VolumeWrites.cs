@@ -19,7 +19,7 @@ internal sealed partial class VolumeWrites
     private readonly VolumeFlushes _flushes;
     private readonly ReplicaLag[] _lags = new ReplicaLag[ReplicaMask.Places];
     private readonly VolumeClock _clock;
-    private readonly int _local;
+    private int _local;
     private ulong _lastForLocal;
     private ReplicaMask _kept;
 
