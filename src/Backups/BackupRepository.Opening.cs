@@ -112,8 +112,12 @@ internal sealed partial class BackupRepository
             byte[]? one = await Store.GetAsync(key, ended), spare = await Store.GetAsync(Spare + key, ended);
             if (one is null || !one.AsSpan().ContainsAnyExcept((byte)0) || !one.AsSpan().SequenceEqual(spare))
             {
-                warn($"{Address}/{key} or its spare copy was damaged or missing, and is written anew");
-                await PutTwiceAsync(Store, key, contents());
+                // A key that may only add objects cannot mend them, and must still make its backups.
+                Task writing = PutTwiceAsync(Store, key, contents());
+                await writing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                warn($"{Address}/{key} or its spare copy was damaged or missing, and " +
+                    (writing.Exception?.InnerException is { } failure
+                        ? $"cannot be written anew: {failure.Message}" : "is written anew"));
             }
         }
 

@@ -100,7 +100,7 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
     {
         await UpgradeAsync();
 
-        // A key that may only add objects cannot mend them, and must still make its backups.
+        // A copy that cannot be read now costs no backup.
         await repository.MendCopiesAsync(attendance.Warn, ended)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         VolumeId[] volumes = [.. inputs.Select(input => input.Image.Mark.Volume)];

@@ -40,6 +40,7 @@ internal sealed class ClusterServices
         new RollbackService(Operations, restores, time).Map(routes);
         new RefillService(cluster, restores, ending).Map(routes);
         new ScheduleService(cluster, Operations.Jobs, time).Map(routes);
+        rpcs.Map(BackupMover.Probe, (probe, ended) => BackupMover.CanRunAsync(probe, host.WorkAsync, ended));
         new FillService(Operations, time).Map(routes);
         new StandbyService(Operations, _snapshots, time).Map(routes);
         new SourceService(cluster, _snapshots).Map(routes);
@@ -84,6 +85,7 @@ internal sealed class ClusterServices
             WatchAsync("service loop", _services.RunAsync(_ending)),
             WatchAsync("damage watch", new DamageWatch(Operations.Cluster, time).RunAsync(_ending)),
             WatchAsync("standby loop", new StandbyLoop(Operations, _snapshots, time).RunAsync(_ending)),
+            WatchAsync("backup scheduler", ScheduleLoop.RunBackupsAsync(Operations.Cluster, _ending)),
             WatchAsync("scheduler", ScheduleLoop.RunSnapshotsAsync(Operations.Cluster, _snapshots, _ending)));
     }
 }

@@ -10,7 +10,6 @@ using Ublk.Node.Hosting;
 using Ublk.Node.Logging;
 using Ublk.Node.Monitoring;
 using Ublk.Node.Operations;
-using Ublk.Node.Snapshots.Scheduling;
 using Ublk.Wire;
 
 namespace Ublk.Node;
@@ -50,8 +49,6 @@ internal sealed class DaemonParts(
         NodeMonitoring monitoring = await NodeMonitoring.StartAsync(
             new MonitoringContext(host, operations, drills, load, settings, context));
         drills.Map(services.Routes);
-        context.Rpcs.Map(
-            BackupMover.Probe, (probe, ended) => BackupMover.CanRunAsync(probe, time, ended));
         new MonitorService(operations.Cluster, load, context).Map(services.Routes);
         new AccessService(operations.Cluster, settings.Remote, context).Map(services.Routes);
         new TokenService(operations.Cluster, time).Map(services.Routes);
@@ -65,8 +62,6 @@ internal sealed class DaemonParts(
         await host.StartAsync();
         Task upkeep = Task.WhenAll(
             cluster.RunAsync(),
-            context.WatchAsync(
-                "backup scheduler", ScheduleLoop.RunBackupsAsync(host, time, ending.Token), ending.Token),
             context.WatchAsync("load history", load.RunAsync(ending.Token), ending.Token));
         Background.Start("resumption of a drill", drills.ResumeAsync(host.Started), ending.Token);
         return new DaemonParts(host, audit, admin, remote, monitoring, cluster, upkeep, ending);

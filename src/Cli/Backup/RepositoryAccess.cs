@@ -78,14 +78,15 @@ internal abstract class RepositoryAccess(TimeProvider time, CancellationToken en
         });
 
     /// <summary>Tells the cluster, if one answers, of damaged backups.</summary>
-    public async Task RecordDamageAsync(string repository, IReadOnlyList<string> backups)
+    public Task RecordDamageAsync(string repository, IReadOnlyList<string> backups)
     {
         ILookup<string, string> byVolume = backups.ToLookup(BackupNames.VolumeOf, StringComparer.Ordinal);
-        await TellAsync(backups is not [], volume => Task.FromResult(
+        BackupOutcome? DamageOf(VolumeView volume) =>
             byVolume[volume.Name].Max(StringComparer.Ordinal) is { } newest &&
             BackupTables.GoodOnesOf(volume).Any(good => good.Repository == repository)
-                ? CheckOf(repository, newest, isDamaged: true) : null));
-        await RecordLossesAsync(repository, backups, "is damaged");
+                ? CheckOf(repository, newest, isDamaged: true) : null;
+        return TellAsync(backups is not [], volume => Task.FromResult<BackupOutcome?[]>(
+            [DamageOf(volume), LossOf(volume, repository, backups, "is damaged")]));
     }
 
     /// <summary>Withdraws what the cluster knows of damaged backups that are mended or gone.</summary>
@@ -93,7 +94,7 @@ internal abstract class RepositoryAccess(TimeProvider time, CancellationToken en
     {
         if (volume.DamagedBackup is not { Backup: { } known } shown || shown.Repository != repository.Address)
         {
-            return null;
+            return [];
         }
 
         string[] own = [.. (await repository.BackupsAsync(Ended)).Where(
@@ -101,7 +102,7 @@ internal abstract class RepositoryAccess(TimeProvider time, CancellationToken en
         IReadOnlyList<BackupState> states =
             await new Verification(repository, new(Time, TimeSpan.Zero)).ListAsync(own, Ended);
         string? newest = states.LastOrDefault(one => !one.IsWhole)?.Backup;
-        return newest == known ? null : CheckOf(repository.Address, newest, isDamaged: newest is not null);
+        return newest == known ? [] : [CheckOf(repository.Address, newest, isDamaged: newest is not null)];
     });
 
     /// <summary>The same if a failure is that of a damaged backup.</summary>
@@ -118,14 +119,8 @@ internal abstract class RepositoryAccess(TimeProvider time, CancellationToken en
     /// </summary>
     /// <param name="how">Follows a backup's name.</param>
     public Task RecordLossesAsync(string repository, IReadOnlyList<string> backups, string how) =>
-        TellAsync(backups is not [], volume => Task.FromResult(
-            BackupTables.GoodOnesOf(volume)
-                .Where(good => good.Repository == repository)
-                .Where(good => backups.Contains(good.Backup, StringComparer.Ordinal))
-                .Select(lost => new BackupOutcome
-                {
-                    Repository = repository, Backup = lost.Backup, Problem = $"backup {lost.Backup} {how}",
-                }).FirstOrDefault()));
+        TellAsync(backups is not [], volume =>
+            Task.FromResult<BackupOutcome?[]>([LossOf(volume, repository, backups, how)]));
 
     /// <summary>
     /// Tells the cluster how it went, for 'qublk status'; returns why that has failed, or null.
@@ -157,7 +152,17 @@ internal abstract class RepositoryAccess(TimeProvider time, CancellationToken en
         Problem = isDamaged ? $"backup {backup} is damaged" : null,
     };
 
-    private async Task TellAsync(bool hasNews, Func<VolumeView, Task<BackupOutcome?>> newsOf)
+    private static BackupOutcome? LossOf(
+        VolumeView volume, string repository, IReadOnlyList<string> backups, string how) =>
+        BackupTables.GoodOnesOf(volume)
+            .Where(good => good.Repository == repository)
+            .Where(good => backups.Contains(good.Backup, StringComparer.Ordinal))
+            .Select(lost => new BackupOutcome
+            {
+                Repository = repository, Backup = lost.Backup, Problem = $"backup {lost.Backup} {how}",
+            }).FirstOrDefault();
+
+    private async Task TellAsync(bool hasNews, Func<VolumeView, Task<BackupOutcome?[]>> newsOf)
     {
         if (!hasNews)
         {
@@ -170,7 +175,7 @@ internal abstract class RepositoryAccess(TimeProvider time, CancellationToken en
             using AdminClient cluster = Connect();
             foreach (VolumeView volume in await cluster.CallAsync(VolumeApi.Volumes, limit.Token))
             {
-                if (await newsOf(volume) is { } news)
+                foreach (BackupOutcome news in (await newsOf(volume)).OfType<BackupOutcome>())
                 {
                     _ = await RecordAsync(cluster, volume.Name, news);
                 }

@@ -1,7 +1,6 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.Replication.Snapshots;
-using Ublk.Wire;
 
 namespace Ublk.ControlPlane.Client;
 
@@ -11,17 +10,12 @@ namespace Ublk.ControlPlane.Client;
 /// </summary>
 internal sealed class SnapshotReading : IFrozenImage
 {
-    // So many renewals are tried within one lease.
-    private const int RenewalsPerLease = 4;
-
     // After that the lease ends the reading.
     private static readonly TimeSpan s_closeLimit = TimeSpan.FromSeconds(5);
 
     private readonly AdminClient _cluster;
     private readonly TimeProvider _time;
-    private readonly CancellationTokenSource _closing = new();
-    private readonly Task _renewing;
-    private volatile bool _hasLapsed;
+    private readonly LeaseRenewal _renewal;
     private int _disposals;
 
     /// <summary>Takes over a reading that has just been opened.</summary>
@@ -29,14 +23,16 @@ internal sealed class SnapshotReading : IFrozenImage
     {
         (_cluster, View, _time) = (cluster, view, time);
         Mark = SnapshotRules.Mark(view.Mark);
-        _renewing = Background.WatchAsync("renewal of a reading", RenewAsync(_closing.Token), _closing.Token);
+        _renewal = new(
+            TimeSpan.FromSeconds(Math.Max(1, view.LeaseSeconds)),
+            over => cluster.CallAsync(DataApi.RenewReading.For(view.Id), over), time);
     }
 
     /// <summary>What is read, from where, and of which time.</summary>
     public ReadingView View { get; }
 
-    /// <summary>Whether no renewal has succeeded for as long as the lease lasts.</summary>
-    public bool HasLapsed => _hasLapsed;
+    /// <inheritdoc cref="LeaseRenewal.HasLapsed"/>
+    public bool HasLapsed => _renewal.HasLapsed;
 
     public long SizeBytes => View.SizeBytes;
 
@@ -80,28 +76,10 @@ internal sealed class SnapshotReading : IFrozenImage
             return;
         }
 
-        await _closing.CancelAsync();
-        await _renewing;
-        _closing.Dispose();
+        await _renewal.DisposeAsync();
         using var limit = new CancellationTokenSource(s_closeLimit, _time);
         await _cluster.CallAsync(DataApi.CloseReading.For(View.Id), limit.Token)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-    }
-
-    // A renewal that fails is only tried again: if the reading has ended, the next read says why.
-    private async Task RenewAsync(CancellationToken closing)
-    {
-        TimeSpan period = TimeSpan.FromSeconds(Math.Max(1, View.LeaseSeconds)) / RenewalsPerLease;
-        using var timer = new PeriodicTimer(period, _time);
-        for (long renewedAt = _time.GetTimestamp(); await timer.WaitForNextTickAsync(closing);)
-        {
-            using var limit = new CancellationTokenSource(2 * period, _time);
-            using var both = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, closing);
-            Task renewal = _cluster.CallAsync(DataApi.RenewReading.For(View.Id), both.Token);
-            await renewal.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            renewedAt = renewal.IsCompletedSuccessfully ? _time.GetTimestamp() : renewedAt;
-            _hasLapsed = _time.GetElapsedTime(renewedAt) >= RenewalsPerLease * period;
-        }
     }
 
     private async Task<IReadOnlyList<ByteRange>?> RangesAsync(

@@ -47,15 +47,17 @@ internal static class BackupTimetable
         return retry == 0 ? dueMs : Math.Min(dueMs, last.AtMs + (s_retryMinutes[retry - 1] * MinuteMs));
     }
 
+    /// <summary>UTC without a name; null if this host does not know the zone.</summary>
+    public static TimeZoneInfo? FindZone(string? name) =>
+        TimeZoneInfo.TryFindSystemTimeZoneById(name ?? "UTC", out TimeZoneInfo? found) ? found : null;
+
     /// <summary>A schedule's zone. A node that has lost its rules goes on in UTC.</summary>
-    public static TimeZoneInfo ZoneOf(string? name) =>
-        name is not null && TimeZoneInfo.TryFindSystemTimeZoneById(name, out TimeZoneInfo? found)
-            ? found : TimeZoneInfo.Utc;
+    public static TimeZoneInfo ZoneOf(string? name) => FindZone(name) ?? TimeZoneInfo.Utc;
 
     /// <exception cref="CommandException">This host does not know the zone.</exception>
     public static void RequireZone(string? name, string host)
     {
-        if (name is not null && !TimeZoneInfo.TryFindSystemTimeZoneById(name, out _))
+        if (FindZone(name) is null)
         {
             throw new CommandException(ExitCode.Usage,
                 $"{host} knows no time zone {name}",

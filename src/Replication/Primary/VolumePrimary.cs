@@ -240,10 +240,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
     public void Remove(int place)
     {
         _membership.Remove(place);
-        if (place == _options.Local)
-        {
-            _volume?.ForgetLocal();
-        }
+        _volume?.Replicas.Free(place);
     }
 
     /// <summary>

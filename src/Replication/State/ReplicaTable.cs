@@ -24,14 +24,17 @@ public sealed partial class ReplicaTable
     private readonly long[] _grantedUntil = new long[ReplicaMask.Places];
 
     /// <summary>Starts with all replicas absent.</summary>
-    public ReplicaTable(VolumeConfiguration configuration)
+    public ReplicaTable(VolumeConfiguration configuration, int local)
     {
-        Configuration = configuration;
+        (Configuration, Local) = (configuration, local);
         Array.Fill(_grantedUntil, long.MinValue);
     }
 
     /// <summary>The current voting replicas.</summary>
     public VolumeConfiguration Configuration { get; private set; }
+
+    /// <summary>The place of the local replica; −1 without one.</summary>
+    public int Local { get; private set; }
 
     /// <summary>Replicas that are sent every operation.</summary>
     public ReplicaMask InStream { get; private set; }
@@ -81,6 +84,12 @@ public sealed partial class ReplicaTable
     /// <summary>Whether a replica votes.</summary>
     /// <param name="place">Its place; −1 for none.</param>
     internal bool Votes(int place) => place >= 0 && Configuration.Members.Has(place);
+
+    /// <summary>Some replicas without the local one.</summary>
+    internal ReplicaMask Peers(ReplicaMask some) => Local < 0 ? some : some.Without(Local);
+
+    /// <summary>A replica was removed. If it was the local one, a peer may get its place.</summary>
+    public void Free(int place) => Local = place == Local ? -1 : Local;
 
     /// <summary>Changes a replica's stage.</summary>
     /// <param name="isCurrent">Whether all of it is current; only in the stream.</param>

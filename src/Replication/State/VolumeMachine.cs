@@ -35,18 +35,17 @@ public sealed partial class VolumeMachine
         _effects = effects;
         _heartbeats = new HeartbeatPace(options.HeartbeatInterval);
         _requests = new HostRequests(options.MaxRequests, effects);
-        _replicas = new ReplicaTable(configuration);
+        _replicas = new ReplicaTable(configuration, local);
         var reading = new RangeIndex(options.MaxRequests);
         var alarm = new VolumeAlarm(effects);
         _flushes = new VolumeFlushes(options, firstSequence, _requests, _replicas, _clock, alarm, effects);
         _writes = new VolumeWrites(
-            options, _requests, _replicas, firstSequence, _flushes, reading, local, _clock, alarm, effects)
+            options, _requests, _replicas, firstSequence, _flushes, reading, _clock, alarm, effects)
         {
             OnAcknowledged = first => _reads!.WakeChain(first, _clock.Now),
-            Batching = new WriteBatching(options, _replicas, local, alarm, effects),
+            Batching = new WriteBatching(options, _replicas, alarm, effects),
         };
-        _reads = new VolumeReads(
-            _requests, _writes, _replicas, options.MaxRequests, reading, local, effects);
+        _reads = new VolumeReads(_requests, _writes, _replicas, options.MaxRequests, reading, effects);
     }
 
     /// <summary>
@@ -178,13 +177,6 @@ public sealed partial class VolumeMachine
         }
 
         Settle();
-    }
-
-    /// <summary>The local replica was removed. A peer may get its place, and must be read like any.</summary>
-    public void ForgetLocal()
-    {
-        _reads.ForgetLocal();
-        _writes.ForgetLocal();
     }
 
     /// <summary>A read has ended: of the local image, from a peer, or because the peer went away.</summary>

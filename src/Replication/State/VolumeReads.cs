@@ -18,7 +18,6 @@ internal sealed class VolumeReads
     private readonly IVolumeEffects _effects;
     private readonly Queue<ulong> _waiting;
     private readonly RangeIndex _reading;
-    private int _local;
 
     // The peers whose grants have run out although the lease holds.
     private ReplicaMask _lapsed;
@@ -30,19 +29,19 @@ internal sealed class VolumeReads
     /// <summary>No reads yet.</summary>
     /// <param name="writes">Knows which ranges are without their quorum.</param>
     /// <param name="capacity">Most requests at once.</param>
-    /// <param name="local">Place of the local replica; −1 without one.</param>
     public VolumeReads(
         HostRequests requests, VolumeWrites writes, ReplicaTable replicas, int capacity, RangeIndex reading,
-        int local, IVolumeEffects effects)
+        IVolumeEffects effects)
     {
         _requests = requests;
         _writes = writes;
         _replicas = replicas;
         _effects = effects;
-        _local = local;
         _reading = reading;
         _waiting = new Queue<ulong>(capacity);
     }
+
+    private int Local => _replicas.Local;
 
     /// <summary>Advances a read as far as possible.</summary>
     /// <param name="id">The request.</param>
@@ -84,11 +83,9 @@ internal sealed class VolumeReads
 
     /// <inheritdoc cref="VolumeMachine.MayShowLocalImage"/>
     public bool MayShowLocalImage(long offsetBytes, long lengthBytes, long now) =>
-        _local >= 0 && _replicas.Knowing.Has(_local) && !_writes.IsLocalBehind &&
+        Local >= 0 && _replicas.Knowing.Has(Local) && !_writes.IsLocalBehind &&
         now < _replicas.LeaseUntil && !_writes.IsOpenIn(offsetBytes, lengthBytes) &&
         _replicas.IsSettled(offsetBytes, lengthBytes) && _effects.CanReadLocally(offsetBytes, lengthBytes);
-
-    public void ForgetLocal() => _local = -1;
 
     /// <summary>Retries waiting reads, after a lease renewal, a new source or a completed copy.</summary>
     public void Wake(long now)
@@ -109,7 +106,7 @@ internal sealed class VolumeReads
     {
         // Without a lease, this writer may be the one that has stood still.
         ReplicaMask peers = now < _replicas.LeaseUntil ? _replicas.Useful : default;
-        peers = _local < 0 ? peers : peers.Without(_local);
+        peers = _replicas.Peers(peers);
         ReplicaMask asked = peers & Asked();
         _lapsed = default;
         foreach (int place in peers)
@@ -232,10 +229,10 @@ internal sealed class VolumeReads
 
         ref HostRequest request = ref _requests[slot];
         BlockRequest read = PartOf(ref request);
-        bool isLocal = _replicas.Votes(_local) && _replicas.Knowing.Has(_local) &&
-            !request.Tried.Has(_local) && !(_writes.IsLocalBehind && _writes.LacksRoom(_local)) &&
+        bool isLocal = _replicas.Votes(Local) && _replicas.Knowing.Has(Local) &&
+            !request.Tried.Has(Local) && !(_writes.IsLocalBehind && _writes.LacksRoom(Local)) &&
             _effects.CanReadLocally(read.OffsetBytes, read.LengthBytes);
-        int source = isLocal ? _local : SourceFor(read, request.Tried);
+        int source = isLocal ? Local : SourceFor(read, request.Tried);
         bool isDirect = isLocal && !request.NeedsMessage && !_writes.IsLocalBehind &&
             _effects.CanReadDirectly(read.OffsetBytes, read.Buffer);
         if (source >= 0 && !isDirect && !read.Buffer.IsMemory)
@@ -253,7 +250,7 @@ internal sealed class VolumeReads
             }
             else
             {
-                if (source != _local)
+                if (source != Local)
                 {
                     _writes.Batching.EndRun();
                 }
@@ -303,11 +300,11 @@ internal sealed class VolumeReads
     {
         ReplicaMask full = _writes.OutOfRoom;
         ReplicaMask busy = _lapsed | _writes.Flow.Backlogged;
-        int source = _replicas.Counting.FirstOutside(tried | full | busy, _local);
-        source = source >= 0 ? source : _replicas.Counting.FirstOutside(tried | full, _local);
-        source = source >= 0 || full.IsEmpty ? source : WhoHasAll(read).FirstOutside(tried, _local);
+        int source = _replicas.Counting.FirstOutside(tried | full | busy, Local);
+        source = source >= 0 ? source : _replicas.Counting.FirstOutside(tried | full, Local);
+        source = source >= 0 || full.IsEmpty ? source : WhoHasAll(read).FirstOutside(tried, Local);
         return source >= 0
-            ? source : _replicas.WholeIn(read.OffsetBytes, read.LengthBytes).FirstOutside(tried, _local);
+            ? source : _replicas.WholeIn(read.OffsetBytes, read.LengthBytes).FirstOutside(tried, Local);
     }
 
     /// <summary>The replicas that have applied all acknowledged operations in a read's range.</summary>

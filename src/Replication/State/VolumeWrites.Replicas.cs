@@ -81,7 +81,7 @@ internal sealed partial class VolumeWrites
         _kept = _kept.Set(replica, mayReturn && (_replicas.Counting | _kept).Has(replica));
         Batching.EndRun();
         _replicas.Move(replica, stage, isCurrent: false);
-        if (replica == _local)
+        if (replica == Local)
         {
             AcknowledgeAll(); // Writes no longer wait for the local image.
         }
@@ -89,8 +89,6 @@ internal sealed partial class VolumeWrites
         CopyWhatIsWaitedFor();
         CountWhereWhole();
     }
-
-    public void ForgetLocal() => _local = -1;
 
     /// <summary>Goes on without the local replica if its disk hangs, and the others are enough.</summary>
     public void LeaveHungLocal()
@@ -103,12 +101,12 @@ internal sealed partial class VolumeWrites
         ulong oldest = PositionFor(0) + 1;
         long limit = _clock.Now - _options.LocalLimit;
         if (oldest < Window.Next &&
-            Math.Max(Window[oldest].SequencedAt, _lags[_local].AnsweredAt) < limit &&
+            Math.Max(Window[oldest].SequencedAt, _lags[Local].AnsweredAt) < limit &&
             _replicas.Configuration.HasWriteQuorum(
-                Window[oldest].AppliedBy & _replicas.Counting.Without(_local)))
+                Window[oldest].AppliedBy & _replicas.Counting.Without(Local)))
         {
-            Leave(_local, LinkStage.Behind);
-            _effects.LeaveStream(_local, LeaveReason.TooSlow);
+            Leave(Local, LinkStage.Behind);
+            _effects.LeaveStream(Local, LeaveReason.TooSlow);
         }
     }
 

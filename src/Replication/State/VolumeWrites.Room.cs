@@ -39,7 +39,7 @@ internal sealed partial class VolumeWrites
     public void OnOutOfRoom(int replica, ulong sequence)
     {
         _lags[replica].OutOfRoomAt = Math.Max(_lags[replica].OutOfRoomAt, sequence);
-        if (replica == _local)
+        if (replica == Local)
         {
             AcknowledgeAll(); // Writes no longer wait for the local image.
         }

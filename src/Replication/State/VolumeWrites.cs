@@ -19,24 +19,21 @@ internal sealed partial class VolumeWrites
     private readonly VolumeFlushes _flushes;
     private readonly ReplicaLag[] _lags = new ReplicaLag[ReplicaMask.Places];
     private readonly VolumeClock _clock;
-    private int _local;
     private ulong _lastForLocal;
     private ReplicaMask _kept;
 
     /// <summary>Nothing written yet.</summary>
     /// <param name="firstSequence">First sequence of the epoch.</param>
     /// <param name="reading">Ranges that are being read: no operation on one begins.</param>
-    /// <param name="local">Place of the local replica; −1 without one.</param>
     public VolumeWrites(
         VolumeOptions options, HostRequests requests, ReplicaTable replicas, ulong firstSequence,
-        VolumeFlushes flushes, RangeIndex reading, int local, VolumeClock clock, VolumeAlarm alarm,
+        VolumeFlushes flushes, RangeIndex reading, VolumeClock clock, VolumeAlarm alarm,
         IVolumeEffects effects)
     {
         _options = options;
         _requests = requests;
         _replicas = replicas;
         _effects = effects;
-        _local = local;
         _clock = clock;
         _reading = reading;
         Window = new WriteWindow(firstSequence, options.WindowOperations, options.WindowBytes);
@@ -65,7 +62,7 @@ internal sealed partial class VolumeWrites
     /// Whether the local replica was absent while operations were acknowledged, and has not answered all of
     /// them yet. Its image then still has older data.
     /// </summary>
-    public bool IsLocalBehind => _local >= 0 && _lags[_local].Operations > 0;
+    public bool IsLocalBehind => Local >= 0 && _lags[Local].Operations > 0;
 
     /// <summary>No operation gets a sequence before this time.</summary>
     public long HeldUntil { get; set; } = long.MinValue;
@@ -298,7 +295,9 @@ internal sealed partial class VolumeWrites
         return HasQuorumFor(wanted) && Growth.TryFit(wanted);
     }
 
-    private bool IsLocalWaitedFor => _replicas.Votes(_local) && _replicas.InStream.Has(_local);
+    private int Local => _replicas.Local;
+
+    private bool IsLocalWaitedFor => _replicas.Votes(Local) && _replicas.InStream.Has(Local);
 
     private bool MustBeDurable(in WindowOperation operation) => _options.AcknowledgesDurable ||
         (operation.Flags & BlockRequestFlags.ForceUnitAccess) != BlockRequestFlags.None;
@@ -306,7 +305,7 @@ internal sealed partial class VolumeWrites
     private void TryAcknowledge(ref WindowOperation operation)
     {
         // Reads go straight to the local image as long as it has answered everything.
-        bool isLocalDone = !IsLocalWaitedFor || LacksRoom(_local) || operation.AnsweredBy.Has(_local);
+        bool isLocalDone = !IsLocalWaitedFor || LacksRoom(Local) || operation.AnsweredBy.Has(Local);
         if (!isLocalDone || !_replicas.Configuration.HasWriteQuorum(operation.AppliedBy))
         {
             return;
@@ -330,7 +329,7 @@ internal sealed partial class VolumeWrites
             // Rule 25: nothing would show a new process that the local replica left without this write.
             bool isDurable = MustBeDurable(operation) ||
                 (operation.Sequence <= _lastForLocal && !IsLocalWaitedFor &&
-                    !operation.AnsweredBy.Has(_local));
+                    !operation.AnsweredBy.Has(Local));
             if (isDurable)
             {
                 _flushes.Start(request, Acknowledged);

@@ -8,10 +8,9 @@ namespace Ublk.Replication.State;
 /// both nodes more than its 4 KiB do. To the protocol this is a delay in the network, so no promise depends
 /// on it (docs/internals/loops.md#batches-for-spare-replicas).
 /// </summary>
-/// <param name="local">Place of the local replica; −1 without one.</param>
 /// <param name="alarm">Ends a batch that no write ends.</param>
 internal sealed class WriteBatching(
-    VolumeOptions options, ReplicaTable replicas, int local, VolumeAlarm alarm, IVolumeEffects effects)
+    VolumeOptions options, ReplicaTable replicas, VolumeAlarm alarm, IVolumeEffects effects)
 {
     // Longer batches save no more, and hold up the write that follows them.
     private const int BatchBytes = 64 << 10, ShortWriteBytes = BatchBytes / 4;
@@ -103,7 +102,7 @@ internal sealed class WriteBatching(
     // at once. Replicas in a resync are never spare: their copies wait for their writes.
     private ReplicaMask Spares()
     {
-        ReplicaMask spares = local < 0 ? replicas.Counting : replicas.Counting.Without(local);
+        ReplicaMask spares = replicas.Peers(replicas.Counting);
         while (!spares.IsEmpty)
         {
             spares = spares.Without(FastestOf(spares));

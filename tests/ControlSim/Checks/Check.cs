@@ -11,7 +11,7 @@ internal abstract class Check
         new CopyCheck(world), new NumberCheck(world), new HealthCheck(world), new ProgressCheck(),
         new ContentsCheck(world), new SnapshotCheck(world), new StandbyCheck(world), new NvmeCheck(world),
         new FailoverCheck(world), new RecoveryCheck(world), new LinkCheck(world), new ServiceCheck(world),
-        new EncryptionCheck(world),
+        new EncryptionCheck(world), new BackupCheck(world),
     ];
 
     public virtual void OnRequest(string target)

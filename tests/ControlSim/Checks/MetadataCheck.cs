@@ -50,7 +50,7 @@ internal sealed class MetadataCheck(World world) : Check
         }
 
         // Below this release's level, only the title tells these.
-        if (command is BeginJob { Job: { StoredKind: not null } job } &&
+        if (command is BeginJob { Job: { StoredKind: not null, BackupNode: null } job } &&
             (ReleasedTexts.KindOfJob(job.Title), ReleasedTexts.ReplicaOfJob(job.Title)) !=
             (job.Kind, job.Replica))
         {

@@ -8,6 +8,7 @@ using Ublk.Node.Admin;
 using Ublk.Node.Hosting;
 using Ublk.Node.Peers;
 using Ublk.Node.Services.Host;
+using Ublk.Node.Snapshots.Scheduling;
 using Ublk.Node.Volumes;
 
 namespace Ublk.ControlSim;
@@ -227,6 +228,9 @@ internal sealed class Daemon : IClusterHost, IClusterNode
     public SourceCluster Connect(string access) => access is not ""
         ? new(Cluster.Other.State.Cluster, new SiteLink(this), Time)
         : throw new CommandException(ExitCode.BadImage, "the standby's access is empty");
+
+    public Task<BackupResult> WorkAsync(BackupOrder order, Action<BackupNews> tell, CancellationToken over) =>
+        World.Check<BackupCheck>().WorkAsync(this, order, tell, over);
 
     public Task<IReadOnlyList<HeldVolume>> HeldAsync() =>
         Task.FromResult<IReadOnlyList<HeldVolume>>([.. Volumes.All.Select(one => one.Held())]);

@@ -25,7 +25,8 @@ internal sealed record Profile(string Name, Verb[] Verbs)
         },
         new("schedules", [.. ScheduleVerbs.All, .. SnapshotVerbs.All])
         {
-            PrepareAsync = ScheduleVerbs.PrepareAsync, Faults = DataFaults.All, Subject = "Snapshots",
+            OwnVerbs = BackupVerbs.All, PrepareAsync = ScheduleVerbs.PrepareAsync, Faults = DataFaults.All,
+            Subject = "Snapshots",
         },
         new("standbys",
             [.. StandbyVerbs.All, .. StandbyVerbs.All, .. SnapshotVerbs.All, .. VolumeVerbs.Volumes])

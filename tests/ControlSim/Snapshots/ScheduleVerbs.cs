@@ -1,13 +1,9 @@
 namespace Ublk.ControlSim;
 
-/// <summary>
-/// The commands for schedules. Backups are child processes, so theirs are stored but not run.
-/// </summary>
+/// <summary>The commands for the schedules of snapshots.</summary>
 internal static class ScheduleVerbs
 {
     private const long HourMs = 3_600_000;
-
-    private static readonly BackupScheduleSettings s_backups = new() { Repository = "/backups", At = "3:00" };
 
     public static Verb[] All { get; } =
     [
@@ -21,7 +17,6 @@ internal static class ScheduleVerbs
             state => state.Schedules.All(one => one.Snapshots is null))),
         new("hours pass", 6, PassAsync),
         new("the leader's clock leaps", 2, LeapAsync),
-        new("backup schedules", 1, ScheduleBackupsAsync),
     ];
 
     public static async Task PrepareAsync(Step step)
@@ -29,6 +24,7 @@ internal static class ScheduleVerbs
         await SnapshotVerbs.PrepareAsync(step);
         await SetNamedAsync(step);
         await SetOwnAsync(step);
+        await BackupVerbs.PrepareAsync(step);
         await PassAsync(step);
     }
 
@@ -44,7 +40,7 @@ internal static class ScheduleVerbs
         new() { Volumes = [step.Name], Snapshots = AnyRules(step) });
 
     // Only the calendar moves. A wrong clock is believed after two days, so no day passes during a leap.
-    private static Task PassAsync(Step step)
+    public static Task PassAsync(Step step)
     {
         bool isLeaping = step.Cluster.Hosts.Exists(host => host.Daemon?.Time.OffsetMs > 24 * HourMs);
         step.World.Clock.LeapMs += step.Random.Pick([1, 1, isLeaping ? 1 : 24]) * HourMs;
@@ -65,20 +61,5 @@ internal static class ScheduleVerbs
         });
         Host leader = step.Cluster.Leader?.Host ?? step.Cluster.Hosts[0];
         await leap.RunCountedAsync(leader.Disks[0], lastsMs: 12_000);
-    }
-
-    private static async Task ScheduleBackupsAsync(Step step)
-    {
-        await step.ChangeAsync(
-            SnapshotApi.ScheduleBackups.For(step.Name), s_backups, now => now.BackupSchedule is not null);
-        _ = await step.CallAsync(
-            SnapshotApi.SetBackupSchedule.For("nightly"),
-            new() { Volumes = [step.Name], Backups = s_backups });
-        await step.ChangeAsync(
-            SnapshotApi.RecordBackup.For(step.Name),
-            new() { Repository = s_backups.Repository, Backup = "first" },
-            now => now.Backups?.LastGood is not null);
-        _ = await step.CallAsync(SnapshotApi.DeleteBackupSchedule.For("nightly"));
-        _ = await step.CallAsync(SnapshotApi.UnscheduleBackups.For(step.Name));
     }
 }

@@ -12,6 +12,12 @@ internal static class SnapshotVerbs
         new("snapshot", 4, step => TakeAsync(step, [step.Name])),
         new("snapshot of a group", 2, step =>
             TakeAsync(step, [.. step.State.Volumes.Select(one => one.Name)])),
+        new("snapshot after rot", 1, async step =>
+        {
+            await Fault.Named("rot").RunCountedAsync(
+                step.Cluster.DiskOf(step.Random.Pick(step.Volume.Replicas)), lastsMs: 0);
+            await TakeAsync(step, [step.Name]);
+        }),
         new("snapshot delete", 2, DeleteAsync),
         new("snapshot keep", 1, KeepAsync),
         new("attach during a rollback", 1, step => step.InterruptAsync(RollBackAsync, WriteAsync)),

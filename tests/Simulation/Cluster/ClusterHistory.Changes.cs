@@ -17,6 +17,7 @@ internal sealed partial class ClusterHistory
 
     private readonly List<VolumeRecord> _records = [];
     private int _added = NoPlace;
+    private int _hostsMade;
     private ReplicaGroup? _wantedGroup;
     private ReplicaMask _destroyed;
     private ReplicaHost? _lostImage;
@@ -161,13 +162,13 @@ internal sealed partial class ClusterHistory
         BeginChange(Newest.Configuration.Group.Members.Without(host.Place), host.Node.Index);
     }
 
-    private void BeginChange(ReplicaMask members, int node)
+    private void BeginChange(ReplicaMask members, int node, int? place = null)
     {
         _added = NoPlace;
         if (node >= 0)
         {
-            _added = _hosts.Count;
-            AddHost(node);
+            _added = place ?? _hosts.Count;
+            AddHost(node, _added);
             members = members.With(_added);
             if (_nodes[node].IsRunning)
             {
@@ -246,11 +247,10 @@ internal sealed partial class ClusterHistory
     private static bool IsGone(ReplicaMask leaving, VolumeMachine volume) =>
         !leaving.IsEmpty && (leaving & volume.Replicas.InStream).IsEmpty;
 
-    private void AddHost(int node)
+    private void AddHost(int node, int place)
     {
-        int place = _hosts.Count;
-        var incarnation = new Incarnation((UInt128)(100 + place));
-        var member = new ReplicaMember(new ReplicaId((uint)place + 1), incarnation);
+        int number = _hostsMade++;
+        var member = new ReplicaMember(new ReplicaId((uint)number + 1), new((UInt128)(100 + number)));
         var host = new ReplicaHost(_world, _nodes[node], place, member);
         if (_isCalm)
         {
@@ -258,7 +258,14 @@ internal sealed partial class ClusterHistory
         }
 
         _hostOn[node]?.Remove(); // A former member.
-        _hosts.Add(host);
+        if (place < _hosts.Count)
+        {
+            _hostOn[_hosts[place].Node.Index] = null;
+            _hosts[place].Remove();
+            _hosts.RemoveAt(place);
+        }
+
+        _hosts.Insert(place, host);
         _hostOn[node] = host;
     }
 }

@@ -334,6 +334,22 @@ internal sealed partial class ClusterHistory
     public void Exchange(int place, int node) =>
         BeginChange(Newest.Configuration.Group.Members.Without(place), node);
 
+    /// <summary>A member is removed, and its place is freed.</summary>
+    public void RemoveDone(int place)
+    {
+        BeginChange(Newest.Configuration.Group.Members.Without(place), NoPlace);
+        Until(() => !IsChanging);
+        _writer!.Remove(place);
+        Until(() => !Volume!.Replicas.Connected.Has(place));
+    }
+
+    /// <summary>An empty replica in a place that was freed becomes the only member.</summary>
+    public void ReplaceAllDone(int place, int node)
+    {
+        BeginChange(default, node, place);
+        Until(() => !IsChanging);
+    }
+
     /// <summary>Whether a change of membership is in progress.</summary>
     public bool IsExchanging => IsChanging;
 

@@ -52,7 +52,7 @@ internal sealed partial class ClusterHistory
 
         for (int i = 0; i < _options.Replicas; i++)
         {
-            AddHost(i);
+            AddHost(i, i);
         }
 
         var rule = new QuorumRule(_options.Replicas, _options.WriteQuorum);

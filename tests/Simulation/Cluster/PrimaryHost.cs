@@ -109,6 +109,14 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
         }
     }
 
+    /// <summary>Frees the place of a replica that is no member any more.</summary>
+    public void Remove(int place)
+    {
+        _hosts[place] = null;
+        ((IPrimaryEffects)this).Close(place, CloseReason.WrongConfiguration, "the replica was removed");
+        Machine.Remove(place);
+    }
+
     /// <summary>The next configuration is to come into force.</summary>
     public void Reconfigure(VolumeConfiguration next, long sizeBytes)
     {

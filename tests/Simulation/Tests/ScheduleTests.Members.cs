@@ -22,6 +22,17 @@ public sealed partial class ScheduleTests
         history.Restart(0);
     }
 
+    private static void APeerInThePlaceOfTheLocalReplicaIsRead(ClusterHistory history)
+    {
+        history.Serve(0);
+        history.WriteDone(One);
+        history.RemoveDone(0);
+        history.ReplaceAllDone(place: 0, node: 3);
+        history.ReadDone(One);
+        history.WriteDone(Two);
+        history.ReadDone(Two);
+    }
+
     // 2 was away while the volume grew, and is in the next set that serves.
     private static void AReplicaThatMissedAGrowthGrowsToo(ClusterHistory history)
     {

@@ -89,6 +89,7 @@ public sealed partial class ScheduleTests : IDisposable
         new("rule 18", TheOldSetHoldsUntilTheNewOneDoes) { World = s_spareHost },
         new("rule 18", AChangeCountsWhenTheOldSetHasRecordedIt) { World = s_spareHost },
         new("rule 18", AnOldSetDecidesNothing) { World = s_spareHost },
+        new("rule 18", APeerInThePlaceOfTheLocalReplicaIsRead) { World = s_spareHost },
         new("rule 18", AReplicaThatMissedAGrowthGrowsToo),
         new("rule 18", AnEarlyGrownReplicaMissesRegionsPastTheEnd),
         new("rule 18", AReplacementJoinsTheQuorumAtOnce) { World = s_spareHost },

@@ -15,6 +15,8 @@ namespace Ublk.Cli.Backup.Recovery;
 internal sealed class InPlaceSteps(
     AdminSession session, RefillRun refill, IReadOnlyList<VolumeView> volumes, bool skipsUndo)
 {
+    private readonly HashSet<string> _restored = new(StringComparer.Ordinal);
+
     /// <summary>What the operator should know about the plan.</summary>
     public List<string> Notes { get; } = [];
 
@@ -96,6 +98,7 @@ internal sealed class InPlaceSteps(
         {
             await (restoring ??= refill.RunAsync(moment, skipsUndo));
             await ClearDamageAsync(volume);
+            _ = _restored.Add(volume);
         }
 
         return moment.Select(backup => new RecoveryStep(
@@ -136,7 +139,7 @@ internal sealed class InPlaceSteps(
         RecoveryStep start = Step(service, "start", ServiceApi.StartService);
         return start with
         {
-            RunAsync = () => own.All(refill.Finished.Contains) || !own.Any(refill.Begun.Contains)
+            RunAsync = () => own.All(_restored.Contains) || !own.Any(refill.Begun.Contains)
                 ? start.RunAsync!()
                 : throw new CommandException(ExitCode.Failure, "it stays stopped until it is restored"),
         };

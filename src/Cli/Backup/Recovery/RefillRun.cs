@@ -3,7 +3,6 @@ using Ublk.ControlPlane.Client;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.Replication.Snapshots;
-using Ublk.Wire;
 
 namespace Ublk.Cli.Backup.Recovery;
 
@@ -20,9 +19,6 @@ internal sealed class RefillRun(RepositorySession session, AdminClient cluster, 
     /// <summary>The volumes that it may have changed.</summary>
     public HashSet<string> Begun { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>The volumes that it has restored.</summary>
-    public HashSet<string> Finished { get; } = new(StringComparer.Ordinal);
-
     /// <summary>
     /// Restores backups of one moment. A failure leaves all their volumes unusable, or unchanged.
     /// </summary>
@@ -32,9 +28,11 @@ internal sealed class RefillRun(RepositorySession session, AdminClient cluster, 
             RefillView refill = await BeginAsync(moment, skipsUndo);
             Begun.UnionWith(moment.Select(one => one.Source.Volume));
             _undo.AddRange(refill.Undo is { } undo ? [undo] : []);
-            using var over = new CancellationTokenSource();
-            Task renewing =
-                Background.WatchAsync("renewal of a refill", RenewAsync(refill.Id, over.Token), over.Token);
+
+            // The store may stall.
+            await using var renewal = new LeaseRenewal(
+                RefillApi.Lease, over => cluster.CallAsync(RefillApi.RenewRefill.For(refill.Id), over),
+                session.Time);
             try
             {
                 foreach ((int place, Manifest backup) in moment.Index())
@@ -44,7 +42,6 @@ internal sealed class RefillRun(RepositorySession session, AdminClient cluster, 
                 }
 
                 await cluster.CallAsync(RefillApi.EndRefill.For(refill.Id), session.Ended);
-                Finished.UnionWith(moment.Select(one => one.Source.Volume));
                 return true;
             }
             catch (Exception failure)
@@ -60,11 +57,6 @@ internal sealed class RefillRun(RepositorySession session, AdminClient cluster, 
 
                 throw;
             }
-            finally
-            {
-                await over.CancelAsync();
-                await renewing;
-            }
         });
 
     private async Task<RefillView> BeginAsync(Manifest[] moment, bool skipsUndo)
@@ -78,17 +70,6 @@ internal sealed class RefillRun(RepositorySession session, AdminClient cluster, 
 
         return await cluster.CallAsync(
             RefillApi.BeginRefill, new(volumes) { SkipsUndo = skipsUndo }, session.Ended);
-    }
-
-    // The store may stall. If the refill has ended meanwhile, the next write says why.
-    private async Task RenewAsync(string refill, CancellationToken over)
-    {
-        using var timer = new PeriodicTimer(RefillApi.Lease / 6, session.Time);
-        while (await timer.WaitForNextTickAsync(over))
-        {
-            await cluster.CallAsync(RefillApi.RenewRefill.For(refill), over)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
     }
 
     private async Task CopyAsync(string backup, string refill, Action<double> show)

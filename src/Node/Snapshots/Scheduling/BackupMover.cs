@@ -1,7 +1,8 @@
 using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
+using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Metadata;
-using Ublk.Node.Hosting;
+using Ublk.Node.Operations;
 using Ublk.Node.Snapshots.Storage;
 
 namespace Ublk.Node.Snapshots.Scheduling;
@@ -10,7 +11,7 @@ namespace Ublk.Node.Snapshots.Scheduling;
 /// Gives a backup schedule whose node is lost or leaving to another node that can reach its repository. Only
 /// the metadata leader runs it.
 /// </summary>
-internal sealed class BackupMover(RunningNode node, TimeProvider time)
+internal sealed class BackupMover(ClusterAccess cluster, TimeProvider time)
 {
     private static readonly TimeSpan s_retryPause = TimeSpan.FromMinutes(5);
 
@@ -25,24 +26,23 @@ internal sealed class BackupMover(RunningNode node, TimeProvider time)
         };
 
     public static async Task<bool> CanRunAsync(
-        BackupProbe probe, TimeProvider time, CancellationToken ended) =>
+        BackupProbe probe, BackupWorker work, CancellationToken ended) =>
         probe.Schedule is var schedule && ScheduleRules.ProblemOf(schedule) is null &&
-        (schedule.TimeZone is null || TimeZoneInfo.TryFindSystemTimeZoneById(schedule.TimeZone, out _)) &&
+        BackupTimetable.FindZone(schedule.TimeZone) is not null &&
         (probe.Backup is null || !probe.Backup.Contains("..", StringComparison.Ordinal)) &&
         ((string?[])[schedule.NamingKeyFile, schedule.Trial?.RestoreKeyFile, schedule.Trial?.CheckProgram])
             .All(path => path is null || File.Exists(path)) &&
-        await BackupChild.RunAsync(
-            new(BackupOrderKind.Probe, schedule) { Backup = probe.Backup }, _ => { }, time, ended)
+        await work(new(BackupOrderKind.Probe, schedule) { Backup = probe.Backup }, _ => { }, ended)
             is { Problem: null };
 
     public async Task LookAsync(CancellationToken ending)
     {
-        ClusterState state = node.Metadata.IsLeader ? node.Metadata.State : ClusterState.Empty;
+        ClusterState state = cluster.Metadata.IsLeader ? cluster.Metadata.State : ClusterState.Empty;
         foreach (JobRecord job in state.Jobs.Where(one => one.BackupNode is { } id && IsGone(state.Node(id))))
         {
             var end =
                 new EndJobStep(job.Id, 0, $"node {job.Subject} is lost or removed", (int)ExitCode.Failure);
-            _ = await node.Metadata.ExecuteAsync(
+            _ = await cluster.Metadata.ExecuteAsync(
                 end with { AtMs = time.GetUtcNow().ToUnixTimeMilliseconds() }, ending);
         }
 
@@ -56,11 +56,11 @@ internal sealed class BackupMover(RunningNode node, TimeProvider time)
         {
             _offered[(owner, schedule)] = time.GetTimestamp();
             if (await NextNodeAsync(state, schedule, ending) is { } next &&
-                await node.Metadata.ExecuteAsync(new MoveBackups(owner, schedule, next.Id), ending)
+                await cluster.Metadata.ExecuteAsync(new MoveBackups(owner, schedule, next.Id), ending)
                     is { Status: CommandStatus.Done })
             {
                 string subject = schedule.Name ?? state.VolumeWithId(owner)!.Name;
-                node.Services.Tell(subject, EventKinds.BackupMoved,
+                cluster.Tell(subject, EventKinds.BackupMoved,
                     $"node {next.Name} makes the backups of {(owner is null ? "schedule" : "volume")} " +
                     $"{subject} to {schedule.Repository} now, because node " +
                     $"{ScheduleRules.NodeNameOf(schedule, state)} is lost or leaving");
@@ -70,7 +70,7 @@ internal sealed class BackupMover(RunningNode node, TimeProvider time)
 
     private bool IsGone(NodeRecord? one) =>
         one is not { IsMember: true, IsWitness: false } ||
-        (one.Maintenance is null && node.Control.IsLost(one.Id));
+        (one.Maintenance is null && cluster.Node.Control.IsLost(one.Id));
 
     private bool Stays(NodeRecord? one) => !IsGone(one) && one!.Standing != NodeStanding.Draining;
 
@@ -85,7 +85,7 @@ internal sealed class BackupMover(RunningNode node, TimeProvider time)
         {
             try
             {
-                if (await node.Rpcs.AskAsync(other, Probe, new(schedule, last), ending))
+                if (await cluster.Node.Rpcs.AskAsync(other, Probe, new(schedule, last), ending))
                 {
                     return other;
                 }

@@ -39,20 +39,16 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
 
     /// <summary>Runs the backup schedules that are this node's, until it is cancelled.</summary>
     /// <param name="ending">Stops the work, and ends the child processes.</param>
-    public static async Task RunBackupsAsync(NodeLifecycle host, TimeProvider time, CancellationToken ending)
+    public static Task RunBackupsAsync(ClusterAccess cluster, CancellationToken ending)
     {
-        await host.Started.WaitAsync(ending);
-        RunningNode node = host.Required;
-        void Publish(ControlNote note) => node.Services.Tell(note.Subject, note.Kind, note.Text);
+        IClusterNode node = cluster.Node;
         var backups = new BackupSchedulerContext(
-            node.Identity.Node,
-            () => [.. node.Services.Replicas.Disks.All.Select(TrialScratch.On).OfType<TrialScratch>()],
-            (order, tell, over) =>
-                BackupChild.RunAsync(order with { Socket = host.Settings.AdminSocket }, tell, time, over),
-            Publish, progress => node.Work.Backup = progress);
-        var loop = new ScheduleLoop(node.Metadata, node.Services.Log, time);
-        var mover = new BackupMover(node, time);
-        await Task.WhenAll(
+            node.Identity.Node, node.Storage.Scratches, cluster.Host.WorkAsync,
+            note => cluster.Tell(note.Subject, note.Kind, note.Text),
+            progress => node.Work.Backup = progress);
+        var loop = new ScheduleLoop(cluster.Metadata, cluster.Log, cluster.Time);
+        var mover = new BackupMover(cluster, cluster.Time);
+        return Task.WhenAll(
             loop.RepeatAsync(
                 async () =>
                 {
