@@ -1,4 +1,5 @@
 using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -26,6 +27,17 @@ internal static class QuietHost
         builder.Services.AddSingleton<IHostLifetime, SilentLifetime>();
         builder.Services.Configure<HostOptions>(options => options.ShutdownTimeout = s_stopLimit);
         return builder;
+    }
+
+    /// <summary>Sends a long body in one piece. A plain write makes a TLS record of each page.</summary>
+    public static async Task WriteWholeAsync(
+        this HttpResponse response, ReadOnlyMemory<byte> body, CancellationToken ended)
+    {
+        response.ContentLength = body.Length;
+        await response.StartAsync(ended);
+        body.CopyTo(response.BodyWriter.GetMemory(body.Length));
+        response.BodyWriter.Advance(body.Length);
+        _ = await response.BodyWriter.FlushAsync(ended);
     }
 
     private sealed class DaemonLogs(ILoggerFactory logs) : ILoggerProvider

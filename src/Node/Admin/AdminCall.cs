@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Text.Json;
 using Microsoft.AspNetCore.Http;
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 
 namespace Ublk.Node.Admin;
@@ -52,14 +53,8 @@ internal sealed class AdminCall(
         HttpResponse response = context.Response;
         using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(mostBytes);
         int lengthBytes = await fill(lent.Memory[..mostBytes]);
-        Memory<byte> bytes = lent.Memory[..lengthBytes];
-        (response.ContentType, response.ContentLength) = (AdminMedia.BytesType, lengthBytes);
-        await response.StartAsync(Ended);
-
-        // In one piece: a plain write would cut it into pages.
-        bytes.CopyTo(response.BodyWriter.GetMemory(lengthBytes));
-        response.BodyWriter.Advance(lengthBytes);
-        _ = await response.BodyWriter.FlushAsync(Ended);
+        response.ContentType = AdminMedia.BytesType;
+        await response.WriteWholeAsync(lent.Memory[..lengthBytes], Ended);
     }
 
     /// <summary>Reads a body of plain bytes.</summary>

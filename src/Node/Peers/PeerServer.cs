@@ -202,8 +202,7 @@ internal sealed class PeerServer : IAsyncDisposable
         {
             Memory<byte> bytes = buffer.AsMemory(0, length);
             await read(source, offset, bytes, context.RequestAborted);
-            context.Response.ContentLength = length;
-            await context.Response.Body.WriteAsync(bytes, context.RequestAborted);
+            await context.Response.WriteWholeAsync(bytes, context.RequestAborted);
         }
         finally
         {
