@@ -1,5 +1,4 @@
 using Microsoft.Extensions.Logging;
-using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Hosting;
 using Ublk.Node.Operations;
