@@ -104,27 +104,51 @@ internal sealed partial class BackupRepository
         Config = upgraded;
     }
 
-    /// <summary>Writes both copies of a file anew if they differ. It needs the naming key.</summary>
-    public async Task MendCopiesAsync(Action<string> warn, CancellationToken ended)
+    /// <summary>
+    /// Writes both copies of a file anew if they differ. A key that may only add objects cannot do that, and
+    /// must still make its backups, so a failure is only a warning. It needs the naming key.
+    /// </summary>
+    /// <param name="trustsNone">Whether equal copies of the sealed key are written too.</param>
+    public async Task MendCopiesAsync(bool trustsNone, Action<string> warn, CancellationToken ended)
     {
-        async Task MendAsync(string key, Func<ReadOnlyMemory<byte>> contents)
+        async Task<byte[]?> ReadAsync(string key)
         {
-            byte[]? one = await Store.GetAsync(key, ended), spare = await Store.GetAsync(Spare + key, ended);
-            if (one is null || !one.AsSpan().ContainsAnyExcept((byte)0) || !one.AsSpan().SequenceEqual(spare))
+            try
             {
-                // A key that may only add objects cannot mend them, and must still make its backups.
-                Task writing = PutTwiceAsync(Store, key, contents());
-                await writing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                return await Store.GetAsync(key, ended);
+            }
+            catch (IOException)
+            {
+                return null;
+            }
+        }
+
+        async Task MendAsync(string key, Func<ReadOnlyMemory<byte>> make, bool isDoubted)
+        {
+            byte[]? one = await ReadAsync(key), spare = await ReadAsync(Spare + key);
+            bool isDamaged =
+                one is null || !one.AsSpan().ContainsAnyExcept((byte)0) || !one.AsSpan().SequenceEqual(spare);
+            if (!isDamaged && !isDoubted)
+            {
+                return;
+            }
+
+            ReadOnlyMemory<byte> bytes = make();
+            Task writing =
+                Task.WhenAll(Store.ReplaceAsync(key, bytes), Store.ReplaceAsync(Spare + key, bytes));
+            await writing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (isDamaged)
+            {
                 warn($"{Address}/{key} or its spare copy was damaged or missing, and " +
                     (writing.Exception?.InnerException is { } failure
                         ? $"cannot be written anew: {failure.Message}" : "is written anew"));
             }
         }
 
-        await MendAsync(ConfigKey, () => Config.ToFile());
+        await MendAsync(ConfigKey, () => Config.ToFile(), isDoubted: false);
         if (_namingKey is { } naming)
         {
-            await MendAsync(SealedKey, () => AgeFile.Encrypt(naming.ToFile(), Config.Recipients));
+            await MendAsync(SealedKey, () => AgeFile.Encrypt(naming.ToFile(), Config.Recipients), trustsNone);
         }
     }
 
@@ -164,6 +188,7 @@ internal sealed partial class BackupRepository
         where T : class
     {
         string? problem = null;
+        IOException? unreadable = null;
         foreach (string copy in (string[])[key, Spare + key])
         {
             try
@@ -185,9 +210,13 @@ internal sealed partial class BackupRepository
             {
                 problem ??= $"damaged: {damage.Message}";
             }
+            catch (IOException failure) when (failure is not IHasExitCode && copy == key)
+            {
+                (problem, unreadable) = ($"unreadable: {failure.Message}", failure);
+            }
         }
 
-        return problem is null ? null
-            : throw new DamageException($"{store.Address}/{key} has no usable spare copy, and is {problem}");
+        return problem is null ? null : throw unreadable ??
+            new DamageException($"{store.Address}/{key} has no usable spare copy, and is {problem}");
     }
 }

@@ -99,10 +99,7 @@ internal sealed class BackupRun(BackupRepository repository, RepositoryLock held
         IReadOnlyList<BackupInput> inputs, CancellationToken ended)
     {
         await UpgradeAsync();
-
-        // A copy that cannot be read now costs no backup.
-        await repository.MendCopiesAsync(attendance.Warn, ended)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await repository.MendCopiesAsync(Rewrites, attendance.Warn, ended);
         VolumeId[] volumes = [.. inputs.Select(input => input.Image.Mark.Volume)];
         _hasLeftovers = await _unfinished.BeginAsync(volumes, ended);
         ChunkIndex stock = await repository.StockAsync(ended);

@@ -74,6 +74,15 @@ internal sealed class DirectoryStore(string directory) : IObjectStore
     public Task PutAsync(string key, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken) =>
         Task.Run(() => Guard("write", key, () => Put(key, bytes.Span)), cancellationToken);
 
+    // In a batch of its own, because a batch that has failed fails every later flush.
+    public async Task ReplaceAsync(string key, ReadOnlyMemory<byte> bytes)
+    {
+        RequireSamePlace();
+        using var own = new DirectoryStore(Address);
+        await own.PutAsync(key, bytes, CancellationToken.None);
+        await own.FlushAsync(CancellationToken.None);
+    }
+
     public Task FlushAsync(CancellationToken cancellationToken) =>
         Task.Run(() => Guard("sync", "", Flush), cancellationToken);
 

@@ -36,6 +36,13 @@ internal interface IObjectStore : IDisposable
     /// </summary>
     Task PutAsync(string key, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken);
 
+    /// <summary>Puts one object durably. Its failure does not concern the others.</summary>
+    async Task ReplaceAsync(string key, ReadOnlyMemory<byte> bytes)
+    {
+        await PutAsync(key, bytes, CancellationToken.None);
+        await FlushAsync(CancellationToken.None);
+    }
+
     /// <summary>Makes everything durable that was put or deleted before.</summary>
     Task FlushAsync(CancellationToken cancellationToken);
 

@@ -97,21 +97,27 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
 
         ChunkIndex stock = await repository.StockAsync(ended);
         (HashSet<string> kept, HashSet<ChunkName> unused) =
-            await ChooseAsync(request, expiry, stock, written, ended);
+            await ChooseAsync(request, expiry, stock, all, ended);
         List<RunPeriod> finished = await runs.FinishedAsync(ended);
+        if (_unknown.Count > 0)
+        {
+            // A later backup may use an old object again, although those before it did not.
+            DateTimeOffset pinned = _unknown.Keys.Max(name => written[name]);
+            _ = unused.RemoveWhere(name => stock.Objects[name].Written <= pinned);
+            over = [];
+        }
+
         unused.UnionWith(
             from one in stock.Objects
             where !one.Value.IsNeeded && over.Exists(period => period.Covers(one.Value.Written))
             where !finished.Exists(period => period.Covers(one.Value.Written))
             select one.Key);
-        DateTimeOffset? pinned = PinnedUntil(written);
-        _ = unused.RemoveWhere(name => stock.Objects[name].Written <= pinned);
         string[] deleted = [.. all.Where(name => !kept.Contains(name))];
         long freedBytes = unused.Sum(name => (long)stock.Objects[name].SizeBytes);
         long unneededBytes = stock.Objects.Values.Where(one => !one.IsNeeded).Sum(one => (long)one.SizeBytes);
         var report = new PruneReport(
             deleted, [.. all.Where(kept.Contains)], unused.Count, freedBytes,
-            pinned is null ? unneededBytes - freedBytes : 0, isDryRun)
+            _unknown.Count == 0 ? unneededBytes - freedBytes : 0, isDryRun)
         {
             Damaged = [.. _damaged.Union(_unknown.Keys, StringComparer.Ordinal)], Obstacle = Obstacle(),
         };
@@ -198,9 +204,15 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         return heads;
     }
 
-    // A backup needs nothing that was written after it. So if its needs are unknown, all until then stays.
-    private DateTimeOffset? PinnedUntil(Dictionary<string, DateTimeOffset> written) =>
-        _unknown.Keys.Max(name => (DateTimeOffset?)written[name]);
+    // A backup whose needs are unknown shares data with older ones, and with later ones through the next of
+    // its volume. The store's times cannot tell that: a copy, or a run that stores all again, changes them.
+    private IEnumerable<string> Pinned(string[] all)
+    {
+        DateTimeOffset? until = _unknown.Keys.Max(BackupNames.TimeOf);
+        return all.Where(name => BackupNames.TimeOf(name) <= until).Concat(_unknown.Keys.SelectMany(
+            unknown => all.Where(name => BackupNames.VolumeOf(name) == BackupNames.VolumeOf(unknown) &&
+                BackupNames.TimeOf(name) > BackupNames.TimeOf(unknown)).Take(1)));
+    }
 
     private string? Obstacle() => _unknown.Count == 0 ? null
         : $"nobody can tell which data {Phrase.Some([.. _unknown.Keys])} may need " +
@@ -209,8 +221,7 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
 
     // Reads each backup that stays, once. One that turns out to be damaged may keep an older one too.
     private async Task<(HashSet<string> Kept, HashSet<ChunkName> Released)> ChooseAsync(
-        PruneRequest request, Expiry expiry, ChunkIndex stock, Dictionary<string, DateTimeOffset> written,
-        CancellationToken ended)
+        PruneRequest request, Expiry expiry, ChunkIndex stock, string[] all, CancellationToken ended)
     {
         var needs = new BackupNeeds(repository, stock, name =>
         {
@@ -220,14 +231,11 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
             }
         });
         HashSet<string> kept = new(StringComparer.Ordinal);
-        string[] Unread()
-        {
-            DateTimeOffset? pinned = PinnedUntil(written);
-            return [.. written.Keys.Where(name => written[name] <= pinned)
-                .Except(request.Delete, StringComparer.Ordinal)
-                .Union(expiry.Kept(_damaged), StringComparer.Ordinal).Except(kept, StringComparer.Ordinal)];
-        }
-
+        string[] Unread() =>
+        [
+            .. Pinned([.. all.Except(request.Delete, StringComparer.Ordinal)])
+                .Union(expiry.Kept(_damaged), StringComparer.Ordinal).Except(kept, StringComparer.Ordinal),
+        ];
         while (true)
         {
             for (string[] unread = Unread(); unread is not []; unread = Unread())
@@ -241,7 +249,7 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
             }
 
             HashSet<ChunkName> released = await ReleaseAsync(
-                [.. written.Keys.Except(kept, StringComparer.Ordinal)], request, stock, ended);
+                [.. all.Except(kept, StringComparer.Ordinal)], request, stock, ended);
             if (Unread() is [])
             {
                 return (kept, released);
@@ -254,7 +262,8 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         string[] deleted, PruneRequest request, ChunkIndex stock, CancellationToken ended)
     {
         bool IsUnneeded(ChunkName name) => stock.Objects.TryGetValue(name, out var found) && !found.IsNeeded;
-        HashSet<ChunkName> unused = request.TakesUnfinished ? [.. stock.Objects.Keys.Where(IsUnneeded)] : [];
+        HashSet<ChunkName> unused =
+            request.TakesUnfinished && _unknown.Count == 0 ? [.. stock.Objects.Keys.Where(IsUnneeded)] : [];
         var needs = new BackupNeeds(repository, stock, name => _ = IsUnneeded(name) && unused.Add(name));
         await foreach (JudgedBackup backup in needs.JudgeAsync(deleted, ended))
         {

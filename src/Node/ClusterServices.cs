@@ -18,13 +18,15 @@ namespace Ublk.Node;
 internal sealed class ClusterServices
 {
     private readonly IClusterHost _host;
+    private readonly BackupWorkplace _backups;
     private readonly SnapshotService _snapshots;
     private readonly ServiceLoop _services;
     private readonly CancellationToken _ending;
 
-    public ClusterServices(IClusterHost host, AdminRoutes routes, CancellationToken ending)
+    public ClusterServices(
+        IClusterHost host, BackupWorkplace backups, AdminRoutes routes, CancellationToken ending)
     {
-        (_host, _ending) = (host, ending);
+        (_host, _backups, _ending) = (host, backups, ending);
         (RpcRoutes rpcs, TimeProvider time) = (host.Context.Rpcs, host.Context.Time);
         Operations = new ClusterOperations(host, host.Context.Events, time);
         ClusterAccess cluster = Operations.Cluster;
@@ -40,7 +42,8 @@ internal sealed class ClusterServices
         new RollbackService(Operations, restores, time).Map(routes);
         new RefillService(cluster, restores, ending).Map(routes);
         new ScheduleService(cluster, Operations.Jobs, time).Map(routes);
-        rpcs.Map(BackupMover.Probe, (probe, ended) => BackupMover.CanRunAsync(probe, host.WorkAsync, ended));
+        rpcs.Map(
+            BackupMover.Probe, (probe, ended) => BackupMover.CanRunAsync(probe, backups.RunAsync, ended));
         new FillService(Operations, time).Map(routes);
         new StandbyService(Operations, _snapshots, time).Map(routes);
         new SourceService(cluster, _snapshots).Map(routes);
@@ -85,7 +88,8 @@ internal sealed class ClusterServices
             WatchAsync("service loop", _services.RunAsync(_ending)),
             WatchAsync("damage watch", new DamageWatch(Operations.Cluster, time).RunAsync(_ending)),
             WatchAsync("standby loop", new StandbyLoop(Operations, _snapshots, time).RunAsync(_ending)),
-            WatchAsync("backup scheduler", ScheduleLoop.RunBackupsAsync(Operations.Cluster, _ending)),
+            WatchAsync(
+                "backup scheduler", ScheduleLoop.RunBackupsAsync(Operations.Cluster, _backups, _ending)),
             WatchAsync("scheduler", ScheduleLoop.RunSnapshotsAsync(Operations.Cluster, _snapshots, _ending)));
     }
 }

@@ -10,6 +10,7 @@ using Ublk.Node.Hosting;
 using Ublk.Node.Logging;
 using Ublk.Node.Monitoring;
 using Ublk.Node.Operations;
+using Ublk.Node.Snapshots.Scheduling;
 using Ublk.Wire;
 
 namespace Ublk.Node;
@@ -40,7 +41,7 @@ internal sealed class DaemonParts(
         };
         var host = new NodeLifecycle(directory, settings, context);
         var services = new AdminServices(new AdminRoutes(), audit) { Stopping = ending.Token };
-        var cluster = new ClusterServices(host, services.Routes, ending.Token);
+        var cluster = new ClusterServices(host, BackupWorkplace.Of(host), services.Routes, ending.Token);
         ClusterOperations operations = cluster.Operations;
         var drills = new DrillService(new DrillContext(operations, settings, context), ending.Token);
         var load = new LoadService(host, operations.Cluster, context);

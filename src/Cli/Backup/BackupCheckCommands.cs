@@ -269,7 +269,8 @@ internal sealed class BackupCheckCommands
             [.. results.Where(one => !one.State.IsWhole).Select(one => one.State.Backup)]);
         if (results.All(one => one.State.IsWhole))
         {
-            await session.ReviewDamageAsync(repository);
+            await session.ReviewDamageAsync(
+                repository, name => !isQuick && results.Exists(one => one.State.Backup == name));
         }
 
         string verified = isQuick ? Listed : Read;

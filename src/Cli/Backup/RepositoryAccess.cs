@@ -83,27 +83,42 @@ internal abstract class RepositoryAccess(TimeProvider time, CancellationToken en
         ILookup<string, string> byVolume = backups.ToLookup(BackupNames.VolumeOf, StringComparer.Ordinal);
         BackupOutcome? DamageOf(VolumeView volume) =>
             byVolume[volume.Name].Max(StringComparer.Ordinal) is { } newest &&
-            BackupTables.GoodOnesOf(volume).Any(good => good.Repository == repository)
+            BackupTables.Uses(volume, repository)
                 ? CheckOf(repository, newest, isDamaged: true) : null;
         return TellAsync(backups is not [], volume => Task.FromResult<BackupOutcome?[]>(
             [DamageOf(volume), LossOf(volume, repository, backups, "is damaged")]));
     }
 
     /// <summary>Withdraws what the cluster knows of damaged backups that are mended or gone.</summary>
-    public Task ReviewDamageAsync(BackupRepository repository) => TellAsync(hasNews: true, async volume =>
-    {
-        if (volume.DamagedBackup is not { Backup: { } known } shown || shown.Repository != repository.Address)
+    /// <param name="mayBeMended">
+    /// Whether a backup was just read whole, or stored again. A list shows no rot whose note is missing.
+    /// </param>
+    public Task ReviewDamageAsync(BackupRepository repository, Func<string, bool>? mayBeMended = null) =>
+        TellAsync(hasNews: true, async volume =>
         {
-            return [];
-        }
+            if (volume.DamagedBackups?.FirstOrDefault(one => one.Repository == repository.Address)
+                is not { Backup: { } known })
+            {
+                return [];
+            }
 
-        string[] own = [.. (await repository.BackupsAsync(Ended)).Where(
-            name => BackupNames.VolumeOf(name) == BackupNames.VolumeOf(known))];
-        IReadOnlyList<BackupState> states =
-            await new Verification(repository, new(Time, TimeSpan.Zero)).ListAsync(own, Ended);
-        string? newest = states.LastOrDefault(one => !one.IsWhole)?.Backup;
-        return newest == known ? [] : [CheckOf(repository.Address, newest, isDamaged: newest is not null)];
-    });
+            string[] own = [.. (await repository.BackupsAsync(Ended)).Where(
+                name => BackupNames.VolumeOf(name) == BackupNames.VolumeOf(known))];
+            bool exists = own.Contains(known, StringComparer.Ordinal);
+            if (exists && mayBeMended?.Invoke(known) != true)
+            {
+                return [];
+            }
+
+            IReadOnlyList<BackupState> states =
+                await new Verification(repository, new(Time, TimeSpan.Zero)).ListAsync(own, Ended);
+            if (states.LastOrDefault(one => !one.IsWhole)?.Backup is not { } newest)
+            {
+                return [CheckOf(repository.Address, exists ? known : null, isDamaged: false)];
+            }
+
+            return newest == known ? [] : [CheckOf(repository.Address, newest, isDamaged: true)];
+        });
 
     /// <summary>The same if a failure is that of a damaged backup.</summary>
     public async Task RecordDamageAsync(Exception failure)

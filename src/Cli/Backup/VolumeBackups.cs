@@ -25,6 +25,7 @@ internal sealed record RunChoices(string? NamingKeyFile, long? BytesPerSecond)
 internal sealed class VolumeBackups(RepositoryAccess session, AdminClient cluster, RunChoices choices)
 {
     private readonly HashSet<string> _recorded = new(StringComparer.Ordinal);
+    private bool _hasMetDamage;
 
     /// <summary>Backs up groups at one moment. One that fails does not stop the others.</summary>
     public async Task<IReadOnlyList<RunReport>> RunAsync(ReadingRequest[][] groups)
@@ -40,7 +41,8 @@ internal sealed class VolumeBackups(RepositoryAccess session, AdminClient cluste
             repository.Bandwidth = choices.BytesPerSecond is { } rate ? new(rate, session.Time) : null;
             IReadOnlyList<RunReport> reports = await LockedAsync(groups, repository);
             await Pruning.TidyAsync(repository, isFull: false, session.Time, session.Ended);
-            await session.ReviewDamageAsync(repository);
+            await session.ReviewDamageAsync(
+                repository, _ => _hasMetDamage || reports.Any(one => one.MendedChunks > 0));
             return reports;
         }
         catch (Exception failure)
@@ -63,7 +65,11 @@ internal sealed class VolumeBackups(RepositoryAccess session, AdminClient cluste
             {
                 ReadsAll = choices.ReadsAll, Rewrites = choices.Rewrites, Protects = choices.Protects,
                 CheckTime = checkTime,
-                OnDamaged = backup => session.RecordDamageAsync(repository.Address, [backup]),
+                OnDamaged = backup =>
+                {
+                    _hasMetDamage = true;
+                    return session.RecordDamageAsync(repository.Address, [backup]);
+                },
             };
         }
 

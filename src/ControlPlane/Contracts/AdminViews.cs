@@ -248,8 +248,8 @@ internal sealed record VolumeView : PolicySettings
     /// <summary>The last backup that failed; null if there is none, or a good one has followed.</summary>
     public BackupOutcome? LastBackupFailure { get; init; }
 
-    /// <summary>The newest backup that is known to be damaged; null for none.</summary>
-    public BackupOutcome? DamagedBackup { get; init; }
+    /// <summary>For each repository, the newest backup that is known to be damaged; null for none.</summary>
+    public IReadOnlyList<BackupOutcome>? DamagedBackups { get; init; }
 
     /// <summary>The last trial restore, good or not; null for none.</summary>
     public BackupOutcome? LastTrialRestore { get; init; }

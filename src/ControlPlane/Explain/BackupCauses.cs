@@ -95,12 +95,13 @@ internal static class BackupCauses
 
     private static IEnumerable<Finding> Damaged(VolumeSituation s)
     {
-        if (s.Phase != VolumePhase.Deleting && s.Facts.Record.Backups?.Damaged is { Id: { } backup } damaged)
+        foreach (BackupResultRecord damaged in s.Facts.Record.DamagedBackups()
+            .Where(one => s.Phase != VolumePhase.Deleting && one.Id is not null))
         {
             yield return Findings.Of(FindingCode.BackupDamaged, Severity.Warning,
-                $"backup {Phrase.OneLine(backup)} of volume {s.Volume} in " +
+                $"backup {Phrase.OneLine(damaged.Id!)} of volume {s.Volume} in " +
                 $"{Phrase.OneLine(damaged.Repository)} is damaged, and older ones may be too. 'backup " +
-                "list' shows which. This stays until they are mended, pruned or deleted.",
+                "verify' shows which. This stays until they are mended, pruned or deleted.",
                 OperatorCommand.ShowBackups(s.Volume));
         }
     }

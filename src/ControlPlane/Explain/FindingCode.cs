@@ -342,7 +342,7 @@ internal static partial class FindingCode
     public const string BackupFailed = "backup-failed";
 
     /// <summary>A stored backup cannot be restored whole. Newer ones may be good.</summary>
-    /// <remarks><c>qublk backup list REPO</c> shows which. It ends when they are mended or gone.</remarks>
+    /// <remarks><c>qublk backup verify REPO</c> shows which. It ends when they are mended or gone.</remarks>
     public const string BackupDamaged = "backup-damaged";
 
     /// <summary>The last trial restore failed. The backups may be useless.</summary>

@@ -49,6 +49,15 @@ internal static class SnapshotCauses
             yield break;
         }
 
+        // Its writer goes when the command has ended.
+        if (restore.IsOfBackup && volume.Attachment is { IsTemporary: true })
+        {
+            yield return Findings.Of(FindingCode.Restoring, Severity.Warning,
+                $"volume {s.Volume} is getting the contents of {restore.What}, and cannot be used before " +
+                "it has all of them. If that command is interrupted, repeat it.", OperatorCommand.Status);
+            yield break;
+        }
+
         (string remedy, Advice command) = RemedyOfRestore(s, volume, restore);
         yield return Findings.Of(FindingCode.RestoreFailed, Severity.Critical,
             $"volume {s.Volume} has only a part of {restore.What}, and cannot be used" +
@@ -76,7 +85,8 @@ internal static class SnapshotCauses
 
         if (restore.IsOfBackup)
         {
-            return ($"{others}It takes an earlier backup too.", OperatorCommand.ListSnapshots(s.Volume));
+            return ($"{others}If the backup is damaged, choose an earlier one with --before.",
+                OperatorCommand.Show(s.Volume));
         }
 
         string whom = group?.Volumes.Count() > 1

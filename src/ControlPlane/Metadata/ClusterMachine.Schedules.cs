@@ -138,7 +138,8 @@ internal static partial class ClusterMachine
         BackupHistory known = volume.Backups ?? new BackupHistory();
         ScheduledBackup[] named = [.. volume.ScheduledBackups(state)
             .Where(one => one.Schedule.Name is { } name && (name == record.Schedule ||
-                (record.Work == BackupWork.Backup && one.Schedule.Repository == result.Repository)))];
+                (record.Work is BackupWork.Backup or BackupWork.Check &&
+                    one.Schedule.Repository == result.Repository)))];
 
         // A named schedule's successes must not hide that the volume's own one fails.
         bool isForeign = (record.Schedule is not null && record.Work == BackupWork.Run) ||

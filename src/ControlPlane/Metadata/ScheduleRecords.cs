@@ -139,7 +139,7 @@ internal sealed record BackupHistory
     /// <summary>The last trial restore, good or not.</summary>
     public BackupResultRecord? LastTrial { get; init; }
 
-    /// <summary>The newest backup that is known to be damaged; a new good one does not end that.</summary>
+    /// <summary>The newest backup that is known to be damaged, while its repository is in use.</summary>
     public BackupResultRecord? Damaged { get; init; }
 
     /// <summary>The schedule's last run, good or not; null if it has not run into this repository.</summary>
@@ -162,11 +162,19 @@ internal sealed record BackupHistory
     public BackupHistory After(BackupWork work, BackupResultRecord result, BackupScheduleRecord? schedule) =>
         work switch
         {
-            BackupWork.Backup when result.Problem is null =>
-                this with { LastGood = result, LastFailure = null },
+            BackupWork.Backup when result.Problem is null => this with
+            {
+                LastGood = result, LastFailure = null,
+                Damaged =
+                    HasDamageIn(result.Repository) || HasDamageIn(schedule?.Repository) ? Damaged : null,
+            },
             BackupWork.Backup => this with { LastFailure = result },
             BackupWork.Trial => this with { LastTrial = result },
-            BackupWork.Check => this with { Damaged = result.Problem is null ? null : result },
+            BackupWork.Check when result.Problem is null => AfterMend(result),
+
+            // The schedule's repository matters more than another.
+            BackupWork.Check when HasDamageIn(result.Repository) || !HasDamageIn(schedule?.Repository) =>
+                this with { Damaged = result },
 
             // Not if it is sent again, or if the schedule was changed while it ran.
             BackupWork.Run when result != LastRun && result.Repository == schedule?.Repository => this with
@@ -189,6 +197,20 @@ internal sealed record BackupHistory
             ? LastRun : null,
         FailedRuns = 0,
     };
+
+    private bool HasDamageIn(string? repository) => Damaged is not null && Damaged.Repository == repository;
+
+    // The check names the damaged backup if that is whole again, and none if it is gone.
+    private BackupHistory AfterMend(BackupResultRecord check)
+    {
+        BackupResultRecord? failure = LastFailure;
+        if (check.Id is not null && (check.Id, check.Repository) == (failure?.Id, failure?.Repository))
+        {
+            failure = failure!.Problem == Damaged?.Problem ? null : failure with { Id = null };
+        }
+
+        return this with { Damaged = HasDamageIn(check.Repository) ? null : Damaged, LastFailure = failure };
+    }
 }
 
 /// <summary>What a <see cref="BackupResultRecord"/> is the result of.</summary>

@@ -6,7 +6,6 @@ using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
 using Ublk.Node.Peers;
 using Ublk.Node.Services.Host;
-using Ublk.Node.Snapshots.Scheduling;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Pacing;
@@ -30,10 +29,6 @@ internal interface IClusterHost
     Task BeginAsync(NodeRequest request, CancellationToken cancellationToken);
 
     SourceCluster Connect(string access) => SourceCluster.Of(access, Context.Time);
-
-    /// <inheritdoc cref="BackupWorker"/>
-    Task<BackupResult> WorkAsync(BackupOrder order, Action<BackupNews> tell, CancellationToken over) =>
-        BackupChild.RunAsync(order with { Socket = Settings.AdminSocket }, tell, Context.Time, over);
 }
 
 /// <summary>What the cluster's services need of a <see cref="RunningNode"/>.</summary>
@@ -81,9 +76,6 @@ internal interface INodeStorage
     IEnumerable<(string Volume, ScrubState? State)> Scrubs { get; }
 
     IEnumerable<(SnapshotKey Key, uint Replica, bool IsDamaged)> Copies { get; }
-
-    /// <summary>A place on each disk that works. Blocks.</summary>
-    IReadOnlyList<TrialScratch> Scratches();
 
     /// <summary>What reads have found in the replicas since they were opened.</summary>
     Task<Dictionary<ReplicaName, string>> DamageAsync();

@@ -2,7 +2,6 @@ using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Metadata;
 using Ublk.Node.Disks;
-using Ublk.Node.Snapshots.Scheduling;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Node.Volumes;
 using Ublk.Replication.Pacing;
@@ -39,9 +38,6 @@ internal sealed class NodeStorage(RunningNode node, NodeSettings settings) : INo
     public Task<Dictionary<ReplicaName, string>> DamageAsync() => Replicas.DamageAsync();
 
     public Task<ReplicaName[]> UnfilledAsync() => Replicas.UnfilledAsync();
-
-    public IReadOnlyList<TrialScratch> Scratches() =>
-        [.. node.Services.Replicas.Disks.All.Select(TrialScratch.On).OfType<TrialScratch>()];
 
     public bool IsReadable(string disk) => Own.Find(disk) is { IsReadable: true };
 

@@ -80,6 +80,39 @@ public sealed class BackupJobTests
     }
 
     [Fact]
+    public async Task DamageWithoutANoteIsShownUntilAVerificationPasses()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);
+        await cluster.GuardAsync(async () =>
+        {
+            TestNode node = cluster.Alpha;
+            async Task<string> StatusAsync() => (await node.AskAsync("status")).Output;
+            OneNodeRepository repository = await OneNodeRepository.MakeAsync(node);
+            _ = await repository.FillAndRunAsync(seed: 1);
+            string pack = Directory.GetFiles($"{repository.Root}/packs", "*", SearchOption.AllDirectories)
+                .MaxBy(path => new FileInfo(path).Length)!;
+            byte[] good = await File.ReadAllBytesAsync(pack);
+            await File.WriteAllBytesAsync(pack, new byte[good.Length]);
+            Assert.Equal(7, (await repository.AskAsync("verify")).Code);
+            await File.WriteAllBytesAsync(pack, good);
+            (await repository.AskAsync("verify")).Done();
+            Assert.DoesNotContain("damaged", await StatusAsync());
+
+            // As if it had been verified through a read-only mount.
+            await File.WriteAllBytesAsync(pack, new byte[good.Length]);
+            Assert.Equal(7, (await repository.AskAsync("verify")).Code);
+            Directory.Delete($"{repository.Root}/damaged", recursive: true);
+            _ = await repository.RunAsync();
+            Assert.Contains("a stored backup is damaged", await StatusAsync());
+
+            // The repository is given up.
+            await node.DoAsync("backup", "init", $"{repository.Root}.new");
+            _ = await new OneNodeRepository(node, $"{repository.Root}.new").RunAsync();
+            Assert.DoesNotContain("damaged", await StatusAsync());
+        });
+    }
+
+    [Fact]
     public async Task AFileHoldsSchedulesWhoseSnapshotsAreOfOneMoment()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(nodes: 1);

@@ -41,7 +41,9 @@ internal sealed class Daemon : IClusterHost, IClusterNode
         Volumes = new ModelVolumes(this);
         Storage = new ModelStorage(this);
         var ending = new CancellationTokenSource();
-        var services = new ClusterServices(this, Routes, ending.Token);
+        var backups = new BackupWorkplace(
+            (order, tell, over) => World.Check<BackupCheck>().WorkAsync(this, order, tell, over), () => []);
+        var services = new ClusterServices(this, backups, Routes, ending.Token);
         _stopAsync = async () =>
         {
             await services.LeaveAsync();
@@ -228,9 +230,6 @@ internal sealed class Daemon : IClusterHost, IClusterNode
     public SourceCluster Connect(string access) => access is not ""
         ? new(Cluster.Other.State.Cluster, new SiteLink(this), Time)
         : throw new CommandException(ExitCode.BadImage, "the standby's access is empty");
-
-    public Task<BackupResult> WorkAsync(BackupOrder order, Action<BackupNews> tell, CancellationToken over) =>
-        World.Check<BackupCheck>().WorkAsync(this, order, tell, over);
 
     public Task<IReadOnlyList<HeldVolume>> HeldAsync() =>
         Task.FromResult<IReadOnlyList<HeldVolume>>([.. Volumes.All.Select(one => one.Held())]);

@@ -1,6 +1,5 @@
 using Ublk.Node.Disks;
 using Ublk.Node.Hosting;
-using Ublk.Node.Snapshots.Scheduling;
 using Ublk.Node.Snapshots.Storage;
 using Ublk.Replication.Pacing;
 using Ublk.Replication.Runtime;
@@ -57,8 +56,6 @@ internal sealed class ModelStorage(Daemon daemon) : INodeStorage
 
     public Task<Dictionary<ReplicaName, string>> DamageAsync() => Task.FromResult(
         Replicas.Where(one => one.Damage is not null).ToDictionary(one => one.Name, one => one.Damage!));
-
-    public IReadOnlyList<TrialScratch> Scratches() => [];
 
     public bool IsReadable(string disk) => Host.Disk(disk).IsReadable;
 

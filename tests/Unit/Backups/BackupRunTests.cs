@@ -98,6 +98,24 @@ public sealed class BackupRunTests
     }
 
     [Fact]
+    public async Task ACopyThatCannotBeReplacedCostsNoBackup()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, Mebibyte, seed: 1);
+        File.Delete($"{repository.Root}/config");
+
+        // Each read of this file fails with EIO, and a folder is not replaced by a file.
+        _ = File.CreateSymbolicLink($"{repository.Root}/config", "/proc/self/mem");
+        await repository.RunAsync(volume);
+        Assert.Contains("is written anew", Assert.Single(repository.Warnings));
+        File.Delete($"{repository.Root}/spare/config");
+        _ = Directory.CreateDirectory($"{repository.Root}/spare/config");
+        await repository.RunAsync(volume.Write(0, 512, seed: 2));
+        Assert.Contains("cannot be written anew", repository.Warnings.Last());
+        await repository.HoldsAsync("db", volume.Bytes);
+    }
+
+    [Fact]
     public async Task ARunMendsTheKeyThatRestoresNeedAndTellsOfAMissingPack()
     {
         using TestRepository repository = await TestRepository.MakeAsync(isEncrypted: true);

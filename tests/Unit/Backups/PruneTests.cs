@@ -208,6 +208,25 @@ public sealed class PruneTests
     }
 
     [Fact]
+    public async Task ADamagedManifestKeepsItsPacksWhateverTheirTimes()
+    {
+        using TestRepository repository = await TestRepository.MakeAsync();
+        ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, Mebibyte, seed: 1);
+        (string first, byte[] bytes) = ((await repository.RunAsync(volume)).Backup, [.. volume.Bytes]);
+        await repository.RunAsync(volume);
+        await repository.RunAsync(volume.Write(0, Mebibyte, seed: 2));
+        string manifest = $"{repository.Root}/backups/{first}";
+        byte[] good = await File.ReadAllBytesAsync(manifest);
+        await File.WriteAllTextAsync(manifest, "rubbish");
+
+        // As after a copy that has taken the manifests first.
+        Array.ForEach(repository.Packs, pack => File.SetLastWriteTimeUtc(pack, DateTime.UtcNow.AddHours(1)));
+        (await repository.AskAsync("prune", "--keep-last", "1", "--unfinished", "--yes")).Is(7);
+        await File.WriteAllBytesAsync(manifest, good);
+        await repository.HoldsAsync(first, bytes);
+    }
+
+    [Fact]
     public async Task APruneWaitsForARunThatReliesOnAnUnusedChunk()
     {
         using TestRepository repository = await TestRepository.MakeAsync();

@@ -141,7 +141,8 @@ internal sealed class InPlaceSteps(
         {
             RunAsync = () => own.All(_restored.Contains) || !own.Any(refill.Begun.Contains)
                 ? start.RunAsync!()
-                : throw new CommandException(ExitCode.Failure, "it stays stopped until it is restored"),
+                : throw new CommandException(ExitCode.Failure,
+                    $"it stays stopped; when its volumes are sound: qublk service start {service.Name}"),
         };
     }
 

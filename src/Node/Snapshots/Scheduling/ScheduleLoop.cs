@@ -38,11 +38,11 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
 
     /// <summary>Runs the backup schedules that are this node's, until it is cancelled.</summary>
     /// <param name="ending">Stops the work, and ends the child processes.</param>
-    public static Task RunBackupsAsync(ClusterAccess cluster, CancellationToken ending)
+    public static Task RunBackupsAsync(ClusterAccess cluster, BackupWorkplace place, CancellationToken ending)
     {
         IClusterNode node = cluster.Node;
         var backups = new BackupSchedulerContext(
-            node.Identity.Node, node.Storage.Scratches, cluster.Host.WorkAsync,
+            node.Identity.Node, place.Scratches, place.RunAsync,
             note => cluster.Tell(note.Subject, note.Kind, note.Text),
             progress => node.Work.Backup = progress);
         var loop = new ScheduleLoop(cluster.Metadata, cluster.Log, cluster.Time);
