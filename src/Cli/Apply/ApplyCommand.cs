@@ -83,17 +83,11 @@ internal sealed class ApplyCommand
             : "changes are under way; run the command again for the rest";
         return Answer(session, done, left, plan.IsEmpty ? null : outcome);
 
-        async Task DoAsync(IEnumerable<ApplyStep> shown)
+        Task DoAsync(IEnumerable<ApplyStep> shown) => run.DoAsync(shown, step =>
         {
-            foreach (ApplyStep one in shown)
-            {
-                if (await run.DoAsync(one) is { } step)
-                {
-                    done.Add(step);
-                    session.Output.Say($"{(wait.IsWaived ? "accepted" : "done")}: {step}");
-                }
-            }
-        }
+            done.Add(step);
+            session.Output.Say($"{(wait.IsWaived ? "accepted" : "done")}: {step}");
+        });
     }
 
     private static async Task<VolumeFile> ReadAsync(AdminSession session, string path)

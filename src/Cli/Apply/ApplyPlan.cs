@@ -53,7 +53,8 @@ internal sealed record ApplyStep(StepKind Kind, VolumeSpec Wanted, VolumeView? F
 
     /// <summary>Whether consent to this step covers a step of a later plan for the same volume.</summary>
     public bool Covers(ApplyStep later) =>
-        later.Kind == Kind && later.Leaving == Leaving && (Found is null || later.Found?.Id == Found.Id) &&
+        later.Wanted.Title == Wanted.Title && later.Kind == Kind && later.Leaving == Leaving &&
+        (Found is null || later.Found?.Id == Found.Id) &&
         later.Found?.Replicas.Any(one => one.IsWanted() && one.Node == Replica.Node) != true;
 
     /// <summary>The step of a later plan that this one covers, on the node that this one has named.</summary>

@@ -10,12 +10,14 @@ using Ublk.ControlPlane.Metadata;
 namespace Ublk.Cli.Apply;
 
 /// <summary>
-/// Carries out the steps of a plan. It keeps no state: it plans a volume again before each of its steps, so
-/// it repeats nothing that an earlier or a concurrent run has done.
+/// Carries out the steps of a plan. It keeps no state: it plans a volume again before its steps, so it
+/// repeats nothing that an earlier or a concurrent run has done.
 /// </summary>
 /// <param name="mayMove">Whether --move was given.</param>
 internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFile file, bool mayMove)
 {
+    private const int StepsPerLook = 50;
+
     // How long a concurrent run gets to finish a request that is in this run's way.
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(5);
 
@@ -33,43 +35,30 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
                 ExitCode.Usage, $"nothing was changed:\n{file.Describe(plan.Problems)}");
     }
 
-    /// <summary>
-    /// Does a step that the operator has seen; returns what was done, or null if it is not due.
-    /// </summary>
-    /// <exception cref="CommandException">It failed.</exception>
-    public async Task<ApplyStep?> DoAsync(ApplyStep shown)
+    /// <summary>Does those of the steps that the operator has seen that are still due.</summary>
+    /// <exception cref="CommandException">One has failed.</exception>
+    public async Task DoAsync(IEnumerable<ApplyStep> shown, Action<ApplyStep> onDone)
     {
-        VolumeSpec[] volume = [shown.Wanted];
-        ApplyPlan now = await wait.BrieflyAsync(
-            () => SettledPlanAsync(volume), plan => plan.Problems.Count > 0, s_patience);
-        if (now.Problems.Count > 0)
+        // A look costs as much as the cluster has volumes, so quick steps that harm nothing share one.
+        foreach (ApplyStep[] steps in shown.GroupBy(step => step.Kind).SelectMany(
+            alike => alike.Chunk(alike.Key is StepKind.Create or StepKind.Attach ? StepsPerLook : 1)))
         {
-            throw new CommandException(
-                ExitCode.Busy, $"stopped, because the cluster has changed:\n{file.Describe(now.Problems)}");
-        }
+            ApplyPlan now = await wait.BrieflyAsync(
+                () => SettledPlanAsync(Array.ConvertAll(steps, step => step.Wanted)),
+                plan => plan.Problems.Count > 0, s_patience);
+            if (now.Problems.Count > 0)
+            {
+                throw new CommandException(ExitCode.Busy,
+                    $"stopped, because the cluster has changed:\n{file.Describe(now.Problems)}");
+            }
 
-        if (shown.DueIn(now) is not { } step)
-        {
-            return null;
-        }
-
-        try
-        {
-            await SendAsync(step);
-            return step;
-        }
-        catch (CommandException failure)
-        {
-            bool IsDue(ApplyPlan? plan) =>
-                plan is null || plan.Problems.Count > 0 || step.DueIn(plan) is not null;
-
-            // A concurrent run that does the same step gets in the way with these codes.
-            bool isFailure = failure.Code is not (ExitCode.Busy or ExitCode.NotFound) || IsDue(
-                await wait.BrieflyAsync(
-                    () => Idempotency.FindAsync(() => LookAsync(volume)), IsDue, s_patience));
-            return !isFailure ? null : throw new CommandException(failure.Code,
-                $"stopped at '{step}': {failure.Message}. The steps before it are done",
-                "run the command again for the rest");
+            foreach (ApplyStep step in steps)
+            {
+                if (await DoIfDueAsync(step, now) is { } done)
+                {
+                    onDone(done);
+                }
+            }
         }
     }
 
@@ -96,6 +85,33 @@ internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFil
         {
             _ = await session.SettleAsync(
                 wait, await session.Cluster.CallAsync(VolumeApi.Volume.For(volume.Name), session.Ended));
+        }
+    }
+
+    private async Task<ApplyStep?> DoIfDueAsync(ApplyStep shown, ApplyPlan now)
+    {
+        if (shown.DueIn(now) is not { } step)
+        {
+            return null;
+        }
+
+        try
+        {
+            await SendAsync(step);
+            return step;
+        }
+        catch (CommandException failure)
+        {
+            bool IsDue(ApplyPlan? plan) =>
+                plan is null || plan.Problems.Count > 0 || step.DueIn(plan) is not null;
+
+            // A concurrent run that does the same step gets in the way with these codes.
+            bool isFailure = failure.Code is not (ExitCode.Busy or ExitCode.NotFound) || IsDue(
+                await wait.BrieflyAsync(
+                    () => Idempotency.FindAsync(() => LookAsync([shown.Wanted])), IsDue, s_patience));
+            return !isFailure ? null : throw new CommandException(failure.Code,
+                $"stopped at '{step}': {failure.Message}. The steps before it are done",
+                "run the command again for the rest");
         }
     }
 
