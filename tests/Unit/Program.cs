@@ -1,22 +1,18 @@
 using Ublk.Testing.Replicas;
-using Ublk.Tests.Unit.Benchmarks;
+using Ublk.Tests.Unit.Backups;
 using Ublk.Tests.Unit.Metadata.Raft;
 
 namespace Ublk.Tests.Unit;
 
 /// <summary>
 /// The test program: the processes that crash tests kill after "--crash-child" and "--raft-child",
-/// benchmarks after "--bench-core", "--bench-checksums", "--bench-wire" and "--bench-manifests" (see
-/// eng/bench), otherwise tests.
+/// a benchmark after "--bench-manifests" (see eng/bench), otherwise tests.
 /// </summary>
 internal static class Program
 {
     /// <summary>The first argument of a process that is started to be killed.</summary>
     public const string Child = "--crash-child";
 
-    private const string Bench = "--bench-core";
-    private const string Checksums = "--bench-checksums";
-    private const string Wire = "--bench-wire";
     private const string Manifests = "--bench-manifests";
 
     public static Task<int> Main(string[] args)
@@ -31,21 +27,6 @@ internal static class Program
         if (args.Length > 0 && args[0] == RaftCrashChild.Verb)
         {
             return RaftCrashChild.RunAsync(args[1..]);
-        }
-
-        if (args.Length > 1 && args[0] == Bench)
-        {
-            return Task.FromResult(CoreBench.Run(args[1]));
-        }
-
-        if (args.Length > 1 && args[0] == Checksums)
-        {
-            return Task.FromResult(ChecksumCostBench.Run(args[1]));
-        }
-
-        if (args.Length > 0 && args[0] == Wire)
-        {
-            return WireBench.RunAsync();
         }
 
         if (args.Length > 1 && args[0] == Manifests)

@@ -1,6 +1,5 @@
 using Ublk.Replication.Store;
 using Ublk.Testing;
-using Ublk.Tests.Unit.Benchmarks;
 using Ublk.Tests.Unit.Replication.Replica;
 using Ublk.Wire.Blocks;
 using Xunit;

@@ -1,4 +1,3 @@
-using Ublk.Tests.Unit.Benchmarks;
 using Ublk.Tests.Unit.Uring;
 using Ublk.Tests.Unit.Wire.Sessions;
 using Ublk.Tests.Unit.Wire.Transport;
@@ -168,22 +167,14 @@ public abstract class TlsSessionTests(bool isStandard) : IDisposable
     [Theory]
     [InlineData(4 * Kibibyte, 32)]
     [InlineData(1024 * Kibibyte, 8)]
-    public async Task TwoLoops(int payloadBytes, int depth)
-    {
-        var cell = new WireCell(payloadBytes, depth, TimeSpan.FromMilliseconds(300));
-        WireFigures figures = await RingWire.PlayAsync(cell, loops: 2, _cluster);
-        Assert.True(figures.PerSecond > 0);
-    }
+    public async Task TwoLoops(int payloadBytes, int depth) =>
+        Assert.Equal(100ul, await RingWire.PlayAsync(new(payloadBytes, depth, Writes: 100), _cluster));
 
     [Theory]
     [InlineData(4 * Kibibyte, 32)]
     [InlineData(1024 * Kibibyte, 4)]
-    public async Task KestrelsSockets(int payloadBytes, int depth)
-    {
-        var cell = new WireCell(payloadBytes, depth, TimeSpan.FromMilliseconds(300));
-        WireFigures figures = await KestrelWire.PlayAsync(cell, _cluster);
-        Assert.True(figures.PerSecond > 0);
-    }
+    public async Task KestrelsSockets(int payloadBytes, int depth) =>
+        Assert.Equal(100ul, await KestrelWire.PlayAsync(new(payloadBytes, depth, Writes: 100), _cluster));
 
     private WritePair Pair(TransportWorld world, PoolMemory memory, bool isUnix, int payloadBytes) =>
         new(world, memory, _cluster.Pair(world, isUnix), payloadBytes, isProved: true);

@@ -3,7 +3,6 @@ using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
-using Ublk.Tests.Unit.Wire.Security;
 using Ublk.Tests.Unit.Wire.Sessions;
 using Ublk.Uring;
 using Ublk.Wire.Ids;
@@ -12,24 +11,25 @@ using Ublk.Wire.Security;
 using Ublk.Wire.Sessions;
 using Ublk.Wire.Transport;
 
-namespace Ublk.Tests.Unit.Benchmarks;
+namespace Ublk.Tests.Unit.Wire.Security;
 
-/// <summary>Keeps the configured number of writes in flight until time is up.</summary>
-internal sealed class WritingSide(WireCell cell, PoolMemory memory) : ISessionHandler
+/// <param name="Depth">Writes in flight.</param>
+internal sealed record WireLoad(int PayloadBytes, int Depth, ulong Writes);
+
+/// <summary>Keeps some writes in flight until all are answered.</summary>
+internal sealed class WritingSide(WireLoad load, PoolMemory memory) : ISessionHandler
 {
-    private readonly WireClock _clock = new(cell);
-    private readonly long[] _sentAt = new long[cell.Depth];
-    private readonly TaskCompletionSource<WireFigures> _done =
+    private readonly TaskCompletionSource<ulong> _done =
         new(TaskCreationOptions.RunContinuationsAsynchronously);
     private ulong _sent;
     private ulong _answered;
 
-    public Task<WireFigures> Done => _done.Task;
+    /// <summary>The sequence of the last answer.</summary>
+    public Task<ulong> Done => _done.Task;
 
     public void OnOpened(Session session)
     {
-        _clock.Start();
-        for (int i = 0; i < cell.Depth; i++)
+        for (int i = 0; i < load.Depth; i++)
         {
             Send(session);
         }
@@ -37,14 +37,13 @@ internal sealed class WritingSide(WireCell cell, PoolMemory memory) : ISessionHa
 
     public void OnMessage(Session session, scoped in MessageHead head, in IoBuffer payload)
     {
-        _clock.Answered(_sentAt[_answered++ % (ulong)cell.Depth]);
-        if (_clock.IsRunning)
+        if (++_answered == load.Writes)
+        {
+            _done.TrySetResult(head.Read<Applied>().Sequence.Value);
+        }
+        else if (_sent < load.Writes)
         {
             Send(session);
-        }
-        else if (_answered == _sent)
-        {
-            _done.TrySetResult(_clock.Stop());
         }
     }
 
@@ -52,12 +51,11 @@ internal sealed class WritingSide(WireCell cell, PoolMemory memory) : ISessionHa
 
     private void Send(Session session)
     {
-        _ = memory.TryRent(cell.PayloadBytes, out IoBuffer payload);
-        _sentAt[_sent % (ulong)cell.Depth] = TimeProvider.System.GetTimestamp();
+        _ = memory.TryRent(load.PayloadBytes, out IoBuffer payload);
         session.Send(
             new Write(
                 new Epoch(7), new Sequence(++_sent), Mutation.Write, MutationFlags.None, 1L << 33,
-                cell.PayloadBytes, 0, new Sequence(_answered), new View(1)), payload);
+                load.PayloadBytes, 0, new Sequence(_answered), new View(1)), payload);
     }
 }
 
@@ -84,12 +82,13 @@ internal sealed class AnsweringSide(PoolMemory memory) : ISessionHandler
 internal static class RingWire
 {
     private const long PoolBytes = 192L << 20;
+    private const int Loops = 2;
 
-    public static async Task<WireFigures> PlayAsync(WireCell cell, int loops, TlsCluster? tls = null)
+    public static async Task<ulong> PlayAsync(WireLoad load, TlsCluster tls)
     {
-        var threads = new LoopThread[loops];
-        var transports = new RingTransport[loops];
-        for (int i = 0; i < loops; i++)
+        var threads = new LoopThread[Loops];
+        var transports = new RingTransport[Loops];
+        for (int i = 0; i < Loops; i++)
         {
             LoopThread thread = await LoopThread.StartAsync(
                 new LoopOptions { Name = $"wire{i}" }, TimeProvider.System,
@@ -109,8 +108,8 @@ internal static class RingWire
         (client, server) = await TlsWire.OverAsync(tls, client, server).ConfigureAwait(false);
         using var nearMemory = new PoolMemory(PoolBytes);
         using var farMemory = new PoolMemory(PoolBytes);
-        var writing = new WritingSide(cell, nearMemory);
-        SessionOptions usual = SessionBench.Usual with { AllowsUnproved = tls is null };
+        var writing = new WritingSide(load, nearMemory);
+        SessionOptions usual = SessionBench.Usual with { AllowsUnproved = false };
         Task<SessionEnd> answer = await far.Loop.InvokeAsync(() => new Session(
             server, usual with { Node = new NodeId(2), StopsWhenBlocked = true }, farMemory,
             new AnsweringSide(farMemory)).RunAsync()).ConfigureAwait(false);
@@ -126,9 +125,9 @@ internal static class RingWire
             await Task.WhenAll(answer, write).ConfigureAwait(false); // Before their memory is gone.
         }
 
-        WireFigures figures = await writing.Done.ConfigureAwait(false);
+        ulong last = await writing.Done.ConfigureAwait(false);
         await listener.DisposeAsync().ConfigureAwait(false);
-        for (int i = 0; i < loops; i++)
+        for (int i = 0; i < Loops; i++)
         {
             RingTransport transport = transports[i];
             await transport.StopAsync().ConfigureAwait(false);
@@ -141,21 +140,16 @@ internal static class RingWire
             threads[i].Dispose();
         }
 
-        return figures;
+        return last;
     }
 }
 
-/// <summary>Optional TLS over either transport.</summary>
+/// <summary>TLS over either transport.</summary>
 internal static class TlsWire
 {
     public static async Task<(ConnectionContext Client, ConnectionContext Server)> OverAsync(
-        TlsCluster? tls, ConnectionContext client, ConnectionContext server)
+        TlsCluster tls, ConnectionContext client, ConnectionContext server)
     {
-        if (tls is null)
-        {
-            return (client, server);
-        }
-
         Task<TlsConnection> accept = TlsConnection.AcceptAsync(server, tls.Far, TimeProvider.System);
         Task<TlsConnection> connect = TlsConnection.ConnectAsync(client, tls.Near, TimeProvider.System);
         return (await connect.ConfigureAwait(false), await accept.ConfigureAwait(false));
@@ -167,7 +161,7 @@ internal static class KestrelWire
 {
     private const long PoolBytes = 192L << 20;
 
-    public static async Task<WireFigures> PlayAsync(WireCell cell, TlsCluster? tls = null)
+    public static async Task<ulong> PlayAsync(WireLoad load, TlsCluster tls)
     {
         var factory = new SocketTransportFactory(
             Options.Create(new SocketTransportOptions()), NullLoggerFactory.Instance);
@@ -183,15 +177,15 @@ internal static class KestrelWire
         (client, server) = await TlsWire.OverAsync(tls, client, server).ConfigureAwait(false);
         using var nearMemory = new PoolMemory(PoolBytes);
         using var farMemory = new PoolMemory(PoolBytes);
-        var writing = new WritingSide(cell, nearMemory);
-        SessionOptions usual = SessionBench.Usual with { FlushesInTurn = true, AllowsUnproved = tls is null };
+        var writing = new WritingSide(load, nearMemory);
+        SessionOptions usual = SessionBench.Usual with { FlushesInTurn = true, AllowsUnproved = false };
         Task<SessionEnd> answer = new Session(
             server, usual with { Node = new NodeId(2) }, farMemory, new AnsweringSide(farMemory)).RunAsync();
         Task<SessionEnd> write = new Session(client, usual, nearMemory, writing).RunAsync();
-        WireFigures figures = await writing.Done.ConfigureAwait(false);
+        ulong last = await writing.Done.ConfigureAwait(false);
         client.Abort(new ConnectionAbortedException("done"));
         await Task.WhenAll(answer, write).ConfigureAwait(false);
         await listener.DisposeAsync().ConfigureAwait(false);
-        return figures;
+        return last;
     }
 }

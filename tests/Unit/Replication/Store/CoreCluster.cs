@@ -10,7 +10,7 @@ using Ublk.Wire.Blocks;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
 
-namespace Ublk.Tests.Unit.Benchmarks;
+namespace Ublk.Tests.Unit.Replication.Store;
 
 /// <summary>
 /// A volume with its writer and N replicas in one thread: the production machines, messages as bytes between
@@ -71,12 +71,6 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
 
     /// <summary>Requests that succeeded.</summary>
     public long CompletedCount { get; private set; }
-
-    /// <summary>Messages between writer and replicas.</summary>
-    public long MessageCount { get; private set; }
-
-    /// <summary>Records of all rings.</summary>
-    public long RecordCount => _replicas.Sum(replica => replica.RecordCount);
 
     public void Dispose()
     {
@@ -180,7 +174,6 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
         int length = MessageWriter.Write(message, head);
         What what = isToReplica ? What.ToReplica : What.ToPrimary;
         _happenings.Enqueue(new Happening(what, place, 0, length, head, payload));
-        MessageCount++;
     }
 
     private void Tick()
@@ -280,8 +273,6 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
 
         public ReplicaMachine Machine { get; }
 
-        public long RecordCount { get; private set; }
-
         public void Dispose()
         {
             _scratch.Dispose();
@@ -289,11 +280,8 @@ internal sealed class CoreCluster : IPrimaryEffects, IBlockCompletion, IDisposab
             _live.Dispose();
         }
 
-        void IReplicaEffects.WriteMetadata(long offsetBytes, in IoBuffer record)
-        {
-            RecordCount++;
+        void IReplicaEffects.WriteMetadata(long offsetBytes, in IoBuffer record) =>
             Happen(What.Metadata, 0, 0);
-        }
 
         void IReplicaEffects.WriteImage(ulong io, long offsetBytes, in IoBuffer bytes) =>
             Happen(What.Image, io, bytes.LengthBytes);

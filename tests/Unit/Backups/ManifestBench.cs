@@ -6,7 +6,7 @@ using Ublk.Backups.Packs;
 using Ublk.Replication.Snapshots;
 using Ublk.Wire.Ids;
 
-namespace Ublk.Tests.Unit.Benchmarks;
+namespace Ublk.Tests.Unit.Backups;
 
 /// <summary>
 /// What the lists of a large volume's backups cost. The manifests and the indexes of sections are real files.
