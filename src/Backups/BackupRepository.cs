@@ -110,14 +110,9 @@ internal sealed partial class BackupRepository : IDisposable
 
     /// <summary>The names of all backups, by volume, then oldest first. Stray files are left out.</summary>
     public async Task<IReadOnlyList<string>> BackupsAsync(CancellationToken ended) =>
-        [.. (await BackupTimesAsync(ended)).Keys.Order(StringComparer.Ordinal)];
-
-    /// <summary>When each backup's manifest was written, by the store's clock.</summary>
-    public ValueTask<Dictionary<string, DateTimeOffset>> BackupTimesAsync(CancellationToken ended) =>
-        Store.ListAsync(Backups, ended).Select(found => (Name: found.Key[Backups.Length..], found.Written))
-            .Where(one => BackupNames.TimeOf(one.Name) is not null)
-            .DistinctBy(one => one.Name, StringComparer.Ordinal)
-            .ToDictionaryAsync(one => one.Name, one => one.Written, StringComparer.Ordinal, ended);
+        await Store.ListAsync(Backups, ended).Select(found => found.Key[Backups.Length..])
+            .Where(name => BackupNames.TimeOf(name) is not null)
+            .Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal).ToListAsync(ended);
 
     /// <summary>Like <see cref="BackupNames.Find"/>, but refuses a name that several volumes had.</summary>
     public async Task<string> FindAsync(string wanted, TimeProvider time, CancellationToken ended) =>

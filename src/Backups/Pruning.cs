@@ -18,7 +18,7 @@ internal sealed record PruneReport(
     /// <summary>The backups that stay and are not whole.</summary>
     internal IReadOnlyList<string> Damaged { get; init; } = [];
 
-    /// <summary>Why older backups and objects stay than was asked for; null if none do.</summary>
+    /// <summary>Why it frees nothing; null if nothing hinders that.</summary>
     internal string? Obstacle { get; init; }
 }
 
@@ -78,8 +78,7 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
     {
         RepositoryLock held = await LockAsync(request, isDryRun, ended);
         await using var releasing = held;
-        Dictionary<string, DateTimeOffset> written = await repository.BackupTimesAsync(ended);
-        string[] all = [.. written.Keys.Order(StringComparer.Ordinal)];
+        IReadOnlyList<string> all = await repository.BackupsAsync(ended);
         HashSet<string> spared = await repository.ProtectedAsync(ended);
         Dictionary<string, Manifest> heads = await HeadsAsync(request, all, ended);
         DateTimeOffset now = attendance.Time.GetUtcNow();
@@ -90,28 +89,29 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
             now - UnfinishedRuns.Life, request.GivesUpRuns || request.TakesUnfinished, ended);
 
         // Damage only ever keeps more. An operator is also told of the objects that no backup needs.
-        if (request.Owners.Count > 0 && over is [] && expiry.Kept(damaged: []).Count == all.Length)
+        if (request.Owners.Count > 0 && over is [] && expiry.Kept(damaged: []).Count == all.Count)
         {
             return new PruneReport([], all, 0, 0, 0, isDryRun);
         }
 
         ChunkIndex stock = await repository.StockAsync(ended);
-        (HashSet<string> kept, HashSet<ChunkName> unused) =
-            await ChooseAsync(request, expiry, stock, all, ended);
+        HashSet<string> kept = await KeepAsync(expiry, stock, ended);
+        HashSet<ChunkName> unused =
+            await ReleaseAsync([.. all.Except(kept, StringComparer.Ordinal)], request, stock, ended);
         List<RunPeriod> finished = await runs.FinishedAsync(ended);
-        if (_unknown.Count > 0)
-        {
-            // A later backup may use an old object again, although those before it did not.
-            DateTimeOffset pinned = _unknown.Keys.Max(name => written[name]);
-            _ = unused.RemoveWhere(name => stock.Objects[name].Written <= pinned);
-            over = [];
-        }
-
         unused.UnionWith(
             from one in stock.Objects
             where !one.Value.IsNeeded && over.Exists(period => period.Covers(one.Value.Written))
             where !finished.Exists(period => period.Covers(one.Value.Written))
             select one.Key);
+
+        // Any backup may share its objects. Their times tell nothing: a copy or a rewrite changes them.
+        if (_unknown.Count > 0)
+        {
+            kept.UnionWith(all.Except(request.Delete, StringComparer.Ordinal));
+            (unused, over) = ([], []);
+        }
+
         string[] deleted = [.. all.Where(name => !kept.Contains(name))];
         long freedBytes = unused.Sum(name => (long)stock.Objects[name].SizeBytes);
         long unneededBytes = stock.Objects.Values.Where(one => !one.IsNeeded).Sum(one => (long)one.SizeBytes);
@@ -204,24 +204,13 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         return heads;
     }
 
-    // A backup whose needs are unknown shares data with older ones, and with later ones through the next of
-    // its volume. The store's times cannot tell that: a copy, or a run that stores all again, changes them.
-    private IEnumerable<string> Pinned(string[] all)
-    {
-        DateTimeOffset? until = _unknown.Keys.Max(BackupNames.TimeOf);
-        return all.Where(name => BackupNames.TimeOf(name) <= until).Concat(_unknown.Keys.SelectMany(
-            unknown => all.Where(name => BackupNames.VolumeOf(name) == BackupNames.VolumeOf(unknown) &&
-                BackupNames.TimeOf(name) > BackupNames.TimeOf(unknown)).Take(1)));
-    }
-
     private string? Obstacle() => _unknown.Count == 0 ? null
         : $"nobody can tell which data {Phrase.Some([.. _unknown.Keys])} may need " +
-            $"({_unknown.Values.First()}), so all that is older stays until that is mended or deleted; " +
+            $"({_unknown.Values.First()}), so nothing else is deleted until that is mended or deleted; " +
             $"see: qublk backup list {repository.Word}";
 
     // Reads each backup that stays, once. One that turns out to be damaged may keep an older one too.
-    private async Task<(HashSet<string> Kept, HashSet<ChunkName> Released)> ChooseAsync(
-        PruneRequest request, Expiry expiry, ChunkIndex stock, string[] all, CancellationToken ended)
+    private async Task<HashSet<string>> KeepAsync(Expiry expiry, ChunkIndex stock, CancellationToken ended)
     {
         var needs = new BackupNeeds(repository, stock, name =>
         {
@@ -231,30 +220,18 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
             }
         });
         HashSet<string> kept = new(StringComparer.Ordinal);
-        string[] Unread() =>
-        [
-            .. Pinned([.. all.Except(request.Delete, StringComparer.Ordinal)])
-                .Union(expiry.Kept(_damaged), StringComparer.Ordinal).Except(kept, StringComparer.Ordinal),
-        ];
-        while (true)
+        string[] Unread() => [.. expiry.Kept(_damaged).Except(kept, StringComparer.Ordinal)];
+        for (string[] unread = Unread(); unread is not []; unread = Unread())
         {
-            for (string[] unread = Unread(); unread is not []; unread = Unread())
+            await foreach (JudgedBackup backup in needs.JudgeAsync(unread, ended))
             {
-                await foreach (JudgedBackup backup in needs.JudgeAsync(unread, ended))
-                {
-                    _ = kept.Add(backup.Name);
-                    _ = backup.Problem is not null && _damaged.Add(backup.Name);
-                    _ = !backup.IsKnown && _unknown.TryAdd(backup.Name, backup.Problem ?? Unreadable);
-                }
-            }
-
-            HashSet<ChunkName> released = await ReleaseAsync(
-                [.. all.Except(kept, StringComparer.Ordinal)], request, stock, ended);
-            if (Unread() is [])
-            {
-                return (kept, released);
+                _ = kept.Add(backup.Name);
+                _ = backup.Problem is not null && _damaged.Add(backup.Name);
+                _ = !backup.IsKnown && _unknown.TryAdd(backup.Name, backup.Problem ?? Unreadable);
             }
         }
+
+        return kept;
     }
 
     // An object without any manifest stays here, because its manifest may be on its way.
@@ -262,8 +239,7 @@ internal sealed class Pruning(BackupRepository repository, Attendance attendance
         string[] deleted, PruneRequest request, ChunkIndex stock, CancellationToken ended)
     {
         bool IsUnneeded(ChunkName name) => stock.Objects.TryGetValue(name, out var found) && !found.IsNeeded;
-        HashSet<ChunkName> unused =
-            request.TakesUnfinished && _unknown.Count == 0 ? [.. stock.Objects.Keys.Where(IsUnneeded)] : [];
+        HashSet<ChunkName> unused = request.TakesUnfinished ? [.. stock.Objects.Keys.Where(IsUnneeded)] : [];
         var needs = new BackupNeeds(repository, stock, name => _ = IsUnneeded(name) && unused.Add(name));
         await foreach (JudgedBackup backup in needs.JudgeAsync(deleted, ended))
         {

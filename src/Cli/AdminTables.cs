@@ -1,3 +1,4 @@
+using Ublk.Cli.Apply;
 using Ublk.Cli.Backup;
 using Ublk.Cli.Disk;
 using Ublk.Cli.Service;
@@ -443,6 +444,8 @@ internal static class AdminTables
         { IsPaused: true } => PauseRules.StateOf(volume.Name),
         { Restore: { Problem: null } restore } =>
             $"getting the contents of snapshot {restore.Snapshot}{Written(volume)}",
+        { Restore: { IsOfBackup: true } restore, Attachment: { } writer } when writer.IsOfJob() =>
+            $"getting the contents of backup {restore.Snapshot}",
         { Restore: { } restore } =>
             $"left with a part of {(restore.IsOfBackup == true ? "backup" : "snapshot")} " +
             $"{restore.Snapshot}; see 'qublk volume explain {volume.Name}'",

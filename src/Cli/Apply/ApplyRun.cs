@@ -11,7 +11,7 @@ namespace Ublk.Cli.Apply;
 
 /// <summary>
 /// Carries out the steps of a plan. It keeps no state: it plans a volume again before its steps, so it
-/// repeats nothing that an earlier or a concurrent run has done.
+/// repeats nothing that an earlier run has done.
 /// </summary>
 /// <param name="mayMove">Whether --move was given.</param>
 internal sealed class ApplyRun(AdminSession session, CommandWait wait, VolumeFile file, bool mayMove)

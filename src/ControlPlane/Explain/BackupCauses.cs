@@ -95,7 +95,7 @@ internal static class BackupCauses
 
     private static IEnumerable<Finding> Damaged(VolumeSituation s)
     {
-        foreach (BackupResultRecord damaged in s.Facts.Record.DamagedBackups()
+        foreach (BackupResultRecord damaged in s.Facts.Record.DamagedBackups(s.Facts.Backups)
             .Where(one => s.Phase != VolumePhase.Deleting && one.Id is not null))
         {
             yield return Findings.Of(FindingCode.BackupDamaged, Severity.Warning,

@@ -143,7 +143,7 @@ internal static partial class ClusterMachine
 
         // A named schedule's successes must not hide that the volume's own one fails.
         bool isForeign = (record.Schedule is not null && record.Work == BackupWork.Run) ||
-            (named.Length > 0 &&
+            (named.Length > 0 && record.Work != BackupWork.Check &&
                 (volume.BackupSchedule?.Repository ?? result.Repository) != result.Repository);
         BackupHistory own = isForeign ? known : known.After(record.Work, result, volume.BackupSchedule);
         VolumeRecord next = named.Aggregate(

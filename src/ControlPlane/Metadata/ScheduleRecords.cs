@@ -139,8 +139,8 @@ internal sealed record BackupHistory
     /// <summary>The last trial restore, good or not.</summary>
     public BackupResultRecord? LastTrial { get; init; }
 
-    /// <summary>The newest backup that is known to be damaged, while its repository is in use.</summary>
-    public BackupResultRecord? Damaged { get; init; }
+    /// <summary>For each repository, the newest backup that is known to be damaged; null for none.</summary>
+    public IReadOnlyList<BackupResultRecord>? Damaged { get; init; }
 
     /// <summary>The schedule's last run, good or not; null if it has not run into this repository.</summary>
     public BackupResultRecord? LastRun { get; init; }
@@ -162,19 +162,11 @@ internal sealed record BackupHistory
     public BackupHistory After(BackupWork work, BackupResultRecord result, BackupScheduleRecord? schedule) =>
         work switch
         {
-            BackupWork.Backup when result.Problem is null => this with
-            {
-                LastGood = result, LastFailure = null,
-                Damaged =
-                    HasDamageIn(result.Repository) || HasDamageIn(schedule?.Repository) ? Damaged : null,
-            },
+            BackupWork.Backup when result.Problem is null =>
+                this with { LastGood = result, LastFailure = null },
             BackupWork.Backup => this with { LastFailure = result },
             BackupWork.Trial => this with { LastTrial = result },
-            BackupWork.Check when result.Problem is null => AfterMend(result),
-
-            // The schedule's repository matters more than another.
-            BackupWork.Check when HasDamageIn(result.Repository) || !HasDamageIn(schedule?.Repository) =>
-                this with { Damaged = result },
+            BackupWork.Check => AfterCheck(result),
 
             // Not if it is sent again, or if the schedule was changed while it ran.
             BackupWork.Run when result != LastRun && result.Repository == schedule?.Repository => this with
@@ -198,18 +190,26 @@ internal sealed record BackupHistory
         FailedRuns = 0,
     };
 
-    private bool HasDamageIn(string? repository) => Damaged is not null && Damaged.Repository == repository;
-
-    // The check names the damaged backup if that is whole again, and none if it is gone.
-    private BackupHistory AfterMend(BackupResultRecord check)
+    // A check without a problem names the damaged backup if that is whole again, and none if it is gone.
+    private BackupHistory AfterCheck(BackupResultRecord check)
     {
-        BackupResultRecord? failure = LastFailure;
-        if (check.Id is not null && (check.Id, check.Repository) == (failure?.Id, failure?.Repository))
+        const int MostRepositories = 16;
+        ILookup<bool, BackupResultRecord> isThere =
+            (Damaged ?? []).ToLookup(one => one.Repository == check.Repository);
+        BackupResultRecord[] others = [.. isThere[false].TakeLast(MostRepositories - 1)];
+        if (check.Problem is not null)
         {
-            failure = failure!.Problem == Damaged?.Problem ? null : failure with { Id = null };
+            return this with { Damaged = [.. others, check] };
         }
 
-        return this with { Damaged = HasDamageIn(check.Repository) ? null : Damaged, LastFailure = failure };
+        BackupResultRecord? failure = LastFailure;
+        if (failure is { Id: { } lost } && (lost, failure.Repository) == (check.Id, check.Repository))
+        {
+            bool isOnlyDamage = isThere[true].Any(one => one.Problem == failure.Problem);
+            failure = isOnlyDamage ? null : failure with { Id = null };
+        }
+
+        return this with { Damaged = others is [] ? null : others, LastFailure = failure };
     }
 }
 

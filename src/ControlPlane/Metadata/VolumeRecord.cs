@@ -287,10 +287,11 @@ internal sealed record VolumeRecord
     /// <summary>The same for each named backup schedule that has run for it; null for none.</summary>
     public IReadOnlyDictionary<string, BackupHistory>? NamedBackups { get; init; }
 
-    /// <summary>For each repository, the newest backup that is known to be damaged.</summary>
-    public IEnumerable<BackupResultRecord> DamagedBackups() => (NamedBackups?.Values ?? []).Append(Backups)
-        .Select(history => history?.Damaged).OfType<BackupResultRecord>()
-        .DistinctBy(damaged => damaged.Repository, StringComparer.Ordinal);
+    /// <summary>The damage in the repositories of its schedules, and in that of its last backup.</summary>
+    public IEnumerable<BackupResultRecord> DamagedBackups(IEnumerable<ScheduledBackup> scheduled) =>
+        (Backups?.Damaged ?? []).IntersectBy(
+            [Backups?.LastGood?.Repository, .. scheduled.Select(one => one.Schedule.Repository)],
+            damaged => damaged.Repository, StringComparer.Ordinal);
 
     [JsonIgnore]
     public VolumePolicies Policies => StoredPolicies ?? VolumePolicies.None;

@@ -27,8 +27,8 @@ internal static class ScheduleViews
                 ? [.. each.Select(one => BackupResultsOf(one, now))] : null,
             LastBackup = OutcomeOf(volume.Backups?.UnlessLost(volume.Backups.LastGood), isTrial: false),
             LastBackupFailure = OutcomeOf(volume.Backups?.LastFailure, isTrial: false),
-            DamagedBackups = volume.DamagedBackups().ToArray() is [_, ..] damaged
-                ? [.. damaged.Select(one => OutcomeOf(one, isTrial: false)!)] : null,
+            DamagedBackups = volume.DamagedBackups(volume.ScheduledBackups(state)).ToArray()
+                is [_, ..] damaged ? [.. damaged.Select(one => OutcomeOf(one, isTrial: false)!)] : null,
             LastTrialRestore = OutcomeOf(volume.Backups?.LastTrial, isTrial: true),
         };
 

@@ -80,8 +80,8 @@ public sealed class WayBackTests
             {
                 byte[] own = await DivergeAsync(a, b, 48);
 
-                // A third of the round fits above the reserve.
-                await disk.LeaveAsync((new DriveInfo(disk.Mount).TotalSize / 8) + (16 * Mebibyte));
+                // Half of the round fits above the reserve. While XFS clones a step, it holds back 16 MiB.
+                await disk.LeaveAsync((new DriveInfo(disk.Mount).TotalSize / 8) + (24 * Mebibyte));
                 Outcome refused = await a.FollowAsync(b, "db", "--wait", "--limit-bandwidth", "8M");
                 AreSame(own, await a.BytesAsync(Assert.Single(
                     await a.NamesAsync(), name => name.StartsWith("db@diverged", StringComparison.Ordinal))));

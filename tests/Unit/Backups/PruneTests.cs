@@ -177,7 +177,7 @@ public sealed class PruneTests
     }
 
     [Fact]
-    public async Task DamagedManifestsKeepOnlyWhatIsOlderAndStrayFilesStopNothing()
+    public async Task DamagedManifestsKeepAllUntilTheyAreDeletedAndStrayFilesStopNothing()
     {
         using TestRepository repository = await TestRepository.MakeAsync();
         ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, 512, seed: 1);
@@ -190,20 +190,16 @@ public sealed class PruneTests
             await File.WriteAllTextAsync($"{repository.Root}/backups/{name}", "rubbish");
         }
 
-        DateTime earlier = DateTime.UtcNow.AddHours(-1);
-        Array.ForEach(repository.Files(""), file => File.SetLastWriteTimeUtc(file, earlier));
-        string[] older = repository.Packs;
         await repository.RunAsync(volume.Write(0, Mebibyte, seed: 2));
         await repository.RunAsync(volume.Write(0, Mebibyte, seed: 3));
         int packs = repository.Packs.Length;
         Ending pruned = (await repository.AskAsync("prune", "--keep-last", "1", "--yes"))
-            .Is(7, "deleted 1 of 5", "all that is older stays");
+            .Is(7, "nothing else is deleted");
         Assert.DoesNotContain("--delete", pruned.Error, StringComparison.Ordinal);
-        Assert.InRange(repository.Packs.Length, older.Length + 1, packs - 1);
-        Assert.All(older, pack => Assert.True(File.Exists(pack)));
+        Assert.Equal(packs, repository.Packs.Length);
         string[] deletions = ["--delete", damaged[0], "--delete", damaged[1]];
         (await TestRepository.QublkAsync(["prune", repository.Root, .. deletions], typed: "yes"))
-            .Is(0, "deleted 2 of 4");
+            .Is(0, "deleted 2 of 5");
         await repository.HoldsAsync("db", volume.Bytes);
     }
 
@@ -213,8 +209,11 @@ public sealed class PruneTests
         using TestRepository repository = await TestRepository.MakeAsync();
         ChangingVolume volume = new ChangingVolume(Mebibyte).Write(0, Mebibyte, seed: 1);
         (string first, byte[] bytes) = ((await repository.RunAsync(volume)).Backup, [.. volume.Bytes]);
-        await repository.RunAsync(volume);
-        await repository.RunAsync(volume.Write(0, Mebibyte, seed: 2));
+        foreach (int seed in (int[])[2, 1, 3])
+        {
+            await repository.RunAsync(volume.Write(0, Mebibyte, seed));
+        }
+
         string manifest = $"{repository.Root}/backups/{first}";
         byte[] good = await File.ReadAllBytesAsync(manifest);
         await File.WriteAllTextAsync(manifest, "rubbish");

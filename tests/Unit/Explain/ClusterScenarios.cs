@@ -59,7 +59,11 @@ internal static class ClusterScenarios
         new("backup-node-away", "healthy", BackedUp(hours: 2, node: 9)),
         new("backup-damaged", "healthy", BackedUp(hours: 1).Record(record => record with
         {
-            Backups = record.Backups! with { Damaged = new(0, "/repo") { Id = "db/1", Problem = "rot" } },
+            Backups = record.Backups!
+                .After(BackupWork.Check, new(0, "/repo") { Id = "db/1", Problem = "rot" }, schedule: null)
+
+                // This repository is not in use, so its damage neither shows nor hides the other.
+                .After(BackupWork.Check, new(0, "/former") { Id = "db/0", Problem = "rot" }, schedule: null),
         })),
         new("trial-restore-failed", "healthy", BackedUp(hours: 2, trial: "fsck ended with exit code 4")),
         new("replicas-below-wanted", "degraded", Policies(new() { Goal = new(4, 3) })),
