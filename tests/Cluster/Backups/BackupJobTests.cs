@@ -72,7 +72,7 @@ public sealed class BackupJobTests
             Assert.False(await IsShownAsync());
             (await repository.AskAsync("list")).Done();
             _ = await repository.RunAsync();
-            Assert.True(await IsShownAsync());
+            _ = await Findings.Explained.TellsAsync(node, "db", "backup-damaged");
             Assert.Contains("a stored backup is damaged", (await node.AskAsync("status")).Output);
             (await repository.AskAsync("prune", "--delete", older, "--yes")).Done();
             Assert.False(await IsShownAsync());
