@@ -57,8 +57,9 @@ internal sealed class Repair(JudgedCluster cluster)
 
     private bool HasWaited(TimeSpan time) => Stopwatch.GetElapsedTime(_since) > time;
 
-    private Task<Outcome> RunAsync(params string[] words) =>
-        cluster.RunAsync(Asked, words is ["snapshot", "delete", ..] ? words : [.. words, "--timeout", "10s"]);
+    private Task<Outcome> RunAsync(params string[] words) => cluster.RunAsync(
+        Asked,
+        words is ["snapshot", "delete", ..] or ["backup", ..] ? words : [.. words, "--timeout", "10s"]);
 
     private IEnumerable<DiskView> DrainedIn(ClusterView view) =>
         view.Nodes.SelectMany(node => node.AllDisks()).Where(disk => disk.IsDraining && !IsGone(disk.Node));

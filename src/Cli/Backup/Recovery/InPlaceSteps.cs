@@ -113,7 +113,7 @@ internal sealed class InPlaceSteps(
     // Only a scrub shows that the restore has removed known damage from every replica.
     private async Task ClearDamageAsync(string volume)
     {
-        // A detached volume is scrubbed only when the metadata has its damage, which takes a moment.
+        // A scrub is refused while the restore's writer is leaving, and until the metadata has the damage.
         using var wait = new CommandWait(session);
         (bool isDamaged, JobView? scrub) = await wait.BrieflyAsync(
             () => TryScrubAsync(volume), now => now is (true, null), s_patience);
@@ -142,7 +142,7 @@ internal sealed class InPlaceSteps(
         {
             return (true, await session.Cluster.CallAsync(VolumeApi.ScrubVolume.For(volume), session.Ended));
         }
-        catch (CommandException refusal) when (refusal.Code == ExitCode.Busy)
+        catch (CommandException refusal) when (refusal.Code is ExitCode.Busy or ExitCode.NotFound)
         {
             return (true, null);
         }
