@@ -78,7 +78,11 @@ internal sealed class RandomFacts(int[] choices)
                     Repository = Among("/repo", "s3://b"), MinuteOfDay = 0, Node = Among(1u, 2u, 77u),
                     SinceMs = set.ToUnixTimeMilliseconds(), Trial = Among(new TrialSettings(), null),
                 },
-                Backups = new BackupHistory { LastGood = Result(), LastRun = Result(), LastTrial = Result() },
+                Backups = new BackupHistory
+                {
+                    LastGood = Result(), LastRun = Result(), LastTrial = Result(),
+                    Damaged = Result() is { } bad ? [bad with { Id = "db/1", Problem = "it\nrots" }] : null,
+                },
             },
         };
         facts = FactsBuilder.WithBackups(facts);
