@@ -63,7 +63,6 @@ public sealed class BadInputTests
         (Usage, "quorum", ["volume", "set", "full", "--quorum", "3"]),
         (Usage, "quorum", ["volume", "set", "full", "--quorum", "0"]),
         (NotFound, "volume nothing", ["volume", "scrub", "nothing"]),
-        (Busy, "is not attached", ["volume", "scrub", "spare"]),
         (NotFound, "volume nothing", ["volume", "add-replica", "nothing"]),
         (NotFound, "node nobody", ["volume", "add-replica", "full", "--node", "nobody"]),
         (Busy, "replica", ["volume", "add-replica", "full", "--node", "beta"]),

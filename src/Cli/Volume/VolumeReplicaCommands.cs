@@ -28,7 +28,7 @@ internal sealed class VolumeReplicaCommands(CompletionNames names)
     {
         Argument<string> name = names.Volume();
         return new Verb("scrub", "Compare a volume's replicas and repair differences",
-            "The volume must be attached.",
+            "The volume may be in use, or detached.",
             examples: ["volume scrub db"])
         {
             name,

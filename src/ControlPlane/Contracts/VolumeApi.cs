@@ -97,7 +97,7 @@ internal static class VolumeApi
     public static Endpoint<ResizeRequest, VolumeView> ResizeVolume { get; } =
         new($"POST /v1/volumes/{VolumeName}/resize", RequestRules.Checked);
 
-    /// <summary>Compare all replicas of an attached volume, and repair what differs</summary>
+    /// <summary>Compare all replicas of a volume, and repair what differs</summary>
     /// <value>The started job</value>
     public static Endpoint<Nothing, JobView> ScrubVolume { get; } =
         new($"POST /v1/volumes/{VolumeName}/scrub") { Role = AccessRole.Operate };

@@ -31,13 +31,18 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
         VolumeRecord record = await cluster.ReadVolumeAsync(volume, cancellationToken);
         if (record.Attachment is { } attachment)
         {
-            await cluster.AskAsync(attachment.Node, NodeRpcs.Scrub, new(volume), cancellationToken);
+            try
+            {
+                await cluster.AskAsync(attachment.Node, NodeRpcs.Scrub, new(volume), cancellationToken);
+            }
+            catch (CommandException) when (attachment.IsTemporary)
+            {
+                // That writer may be leaving. The job then attaches another.
+            }
         }
         else if (!record.ImageDamage().Any() && !record.Snapshots.Any(record.IsDamaged))
         {
-            throw new CommandException(ExitCode.Busy,
-                $"volume {volume} is not attached",
-                $"attach it before a scrub: qublk volume attach {volume}");
+            _ = (await ChangeableAsync(volume, cancellationToken)).Filled();
         }
 
         return await BeginAsync(

@@ -15,8 +15,6 @@ namespace Ublk.Cli.Backup.Recovery;
 internal sealed class InPlaceSteps(
     AdminSession session, RefillRun refill, IReadOnlyList<VolumeView> volumes, bool skipsUndo)
 {
-    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(30);
-
     private readonly HashSet<string> _restored = new(StringComparer.Ordinal);
 
     /// <summary>What the operator should know about the plan.</summary>
@@ -113,38 +111,17 @@ internal sealed class InPlaceSteps(
     // Only a scrub shows that the restore has removed known damage from every replica.
     private async Task ClearDamageAsync(string volume)
     {
-        // A scrub is refused while the restore's writer is leaving, and until the metadata has the damage.
-        using var wait = new CommandWait(session);
-        (bool isDamaged, JobView? scrub) = await wait.BrieflyAsync(
-            () => TryScrubAsync(volume), now => now is (true, null), s_patience);
-        if (!isDamaged)
-        {
-            return;
-        }
-
-        scrub ??= await session.Cluster.CallAsync(VolumeApi.ScrubVolume.For(volume), session.Ended);
-        if (await session.WatchAsync(wait, scrub) is { Stage: JobStage.Failed } failed)
-        {
-            throw new CommandException(JobWatch.CodeOf(failed), $"it may still be damaged: {failed.Step}");
-        }
-    }
-
-    private async Task<(bool IsDamaged, JobView? Scrub)> TryScrubAsync(string volume)
-    {
         Explanation now = await session.Cluster.CallAsync(VolumeApi.ExplainVolume.For(volume), session.Ended);
-        if (now.Volume.Replicas.All(replica => replica.Damage is null) &&
-            now.Findings.All(finding => finding.Code != FindingCode.ScrubNoMajority))
+        if (now.Volume.Replicas.Any(replica => replica.Damage is not null) ||
+            now.Findings.Any(finding => finding.Code == FindingCode.ScrubNoMajority))
         {
-            return (false, null);
-        }
-
-        try
-        {
-            return (true, await session.Cluster.CallAsync(VolumeApi.ScrubVolume.For(volume), session.Ended));
-        }
-        catch (CommandException refusal) when (refusal.Code is ExitCode.Busy or ExitCode.NotFound)
-        {
-            return (true, null);
+            using var wait = new CommandWait(session);
+            JobView scrub = await session.Cluster.CallAsync(VolumeApi.ScrubVolume.For(volume), session.Ended);
+            if (await session.WatchAsync(wait, scrub) is { Stage: JobStage.Failed } failed)
+            {
+                throw new CommandException(
+                    JobWatch.CodeOf(failed), $"it may still be damaged: {failed.Step}");
+            }
         }
     }
 
