@@ -117,7 +117,7 @@ internal sealed partial class BackupRepository
             {
                 return await Store.GetAsync(key, ended);
             }
-            catch (IOException)
+            catch (IOException failure) when (failure is not IHasExitCode)
             {
                 return null;
             }
@@ -125,7 +125,16 @@ internal sealed partial class BackupRepository
 
         async Task MendAsync(string key, Func<ReadOnlyMemory<byte>> make, bool isDoubted)
         {
-            byte[]? one = await ReadAsync(key), spare = await ReadAsync(Spare + key);
+            byte[]? one, spare;
+            try
+            {
+                (one, spare) = (await ReadAsync(key), await ReadAsync(Spare + key));
+            }
+            catch (IOException)
+            {
+                return; // A store that refuses, or does not answer, says nothing about its objects.
+            }
+
             bool isDamaged =
                 one is null || !one.AsSpan().ContainsAnyExcept((byte)0) || !one.AsSpan().SequenceEqual(spare);
             if (!isDamaged && !isDoubted)

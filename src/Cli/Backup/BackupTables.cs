@@ -11,10 +11,6 @@ internal static class BackupTables
     public static IEnumerable<BackupOutcome> GoodOnesOf(VolumeView volume) =>
         ResultsOf(volume).Select(one => one.Results.LastBackup).OfType<BackupOutcome>();
 
-    /// <summary>Whether a repository is that of one of its schedules, or of its last backup.</summary>
-    public static bool Uses(VolumeView volume, string repository) => ResultsOf(volume).Any(one =>
-        one.Results.Repository == repository || one.Results.LastFailure?.Repository == repository);
-
     /// <summary>The rows of 'volume show' and 'backup schedule show'.</summary>
     public static void Rows(VolumeView volume, Output output)
     {

@@ -82,8 +82,7 @@ internal abstract class RepositoryAccess(TimeProvider time, CancellationToken en
     {
         ILookup<string, string> byVolume = backups.ToLookup(BackupNames.VolumeOf, StringComparer.Ordinal);
         BackupOutcome? DamageOf(VolumeView volume) =>
-            byVolume[volume.Name].Max(StringComparer.Ordinal) is { } newest &&
-            BackupTables.Uses(volume, repository)
+            byVolume[volume.Name].Max(StringComparer.Ordinal) is { } newest
                 ? CheckOf(repository, newest, isDamaged: true) : null;
         return TellAsync(backups is not [], volume => Task.FromResult<BackupOutcome?[]>(
             [DamageOf(volume), LossOf(volume, repository, backups, "is damaged")]));

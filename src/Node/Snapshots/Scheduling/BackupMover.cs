@@ -11,7 +11,7 @@ namespace Ublk.Node.Snapshots.Scheduling;
 /// Gives a backup schedule whose node is lost or leaving to another node that can reach its repository. Only
 /// the metadata leader runs it.
 /// </summary>
-internal sealed class BackupMover(ClusterAccess cluster, TimeProvider time)
+internal sealed class BackupMover(ClusterAccess cluster)
 {
     private static readonly TimeSpan s_retryPause = TimeSpan.FromMinutes(5);
 
@@ -43,7 +43,7 @@ internal sealed class BackupMover(ClusterAccess cluster, TimeProvider time)
             var end =
                 new EndJobStep(job.Id, 0, $"node {job.Subject} is lost or removed", (int)ExitCode.Failure);
             _ = await cluster.Metadata.ExecuteAsync(
-                end with { AtMs = time.GetUtcNow().ToUnixTimeMilliseconds() }, ending);
+                end with { AtMs = cluster.Time.GetUtcNow().ToUnixTimeMilliseconds() }, ending);
         }
 
         _offered = state.Volumes.Select(volume => ((string?)volume.Id, volume.BackupSchedule))
@@ -51,10 +51,10 @@ internal sealed class BackupMover(ClusterAccess cluster, TimeProvider time)
             .Where(one => one.Item2 is { } schedule && !Stays(state.Node(schedule.Node)))
             .Select(one => (one.Item1, one.Item2!)).ToDictionary(key => key, _offered.GetValueOrDefault);
         foreach ((string? owner, BackupScheduleRecord schedule) in _offered
-            .Where(one => one.Value is not { } at || time.GetElapsedTime(at) > s_retryPause)
+            .Where(one => one.Value is not { } at || cluster.Time.GetElapsedTime(at) > s_retryPause)
             .Select(one => one.Key).ToArray())
         {
-            _offered[(owner, schedule)] = time.GetTimestamp();
+            _offered[(owner, schedule)] = cluster.Time.GetTimestamp();
             if (await NextNodeAsync(state, schedule, ending) is { } next &&
                 await cluster.Metadata.ExecuteAsync(new MoveBackups(owner, schedule, next.Id), ending)
                     is { Status: CommandStatus.Done })

@@ -46,7 +46,7 @@ internal sealed partial class ScheduleLoop(IClusterMetadata metadata, ILogger lo
             note => cluster.Tell(note.Subject, note.Kind, note.Text),
             progress => node.Work.Backup = progress);
         var loop = new ScheduleLoop(cluster.Metadata, cluster.Log, cluster.Time);
-        var mover = new BackupMover(cluster, cluster.Time);
+        var mover = new BackupMover(cluster);
         return Task.WhenAll(
             loop.RepeatAsync(
                 async () =>
