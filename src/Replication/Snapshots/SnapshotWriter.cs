@@ -20,6 +20,7 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
     private const long SyncBytes = 16 << 20;
 
     private long _unsyncedBytes;
+    private long _emptyFrom = long.MaxValue;
     private long _lastSumsBlock = -1;
 
     /// <summary>What <see cref="Put"/> has written, without zeros.</summary>
@@ -107,13 +108,18 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
     }
 
     /// <summary>Makes a range share the blocks of another file; false if it cannot.</summary>
-    public bool TryClone(FileHandle source, ByteRange range) => TryClone(image, source, range);
+    public bool TryClone(FileHandle source, ByteRange range)
+    {
+        _emptyFrom = long.MaxValue;
+        return TryClone(image, source, range);
+    }
 
     /// <summary>Makes all of the image a hole, also on a filesystem that cannot punch holes.</summary>
     public void Empty(long sizeBytes)
     {
         Check(image.Truncate(0), "empty");
         Check(image.Truncate(sizeBytes), "extend");
+        _emptyFrom = 0;
     }
 
     /// <summary>Makes a range hold some bytes, up to 1 MiB that begin with a block of 4 KiB.</summary>
@@ -121,7 +127,10 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
     {
         using IMemoryOwner<byte> lent = MemoryPool<byte>.Shared.Rent(IFrozenImage.MaxReadBytes);
         Span<byte> found = lent.Memory.Span[..bytes.Length];
-        bool isKnown = image.ReadAt(found, offsetBytes) == found.Length;
+        bool isHole = offsetBytes >= _emptyFrom;
+        _emptyFrom = Math.Max(_emptyFrom, offsetBytes + bytes.Length);
+        found[..(isHole ? found.Length : 0)].Clear();
+        bool isKnown = isHole || image.ReadAt(found, offsetBytes) == found.Length;
         foreach ((int start, int length, bool isZeros) in DataRanges.Differences(bytes, isKnown ? found : []))
         {
             if (!isZeros)
@@ -137,6 +146,8 @@ internal sealed class SnapshotWriter(FileHandle image, FileHandle sums, Func<lon
             WrittenBytes += isZeros ? 0 : length;
         }
 
+        // The disk writes this piece while the next is read, which leaves little for the sync.
+        PageCache.Release(image, offsetBytes, bytes.Length);
         if (_unsyncedBytes >= SyncBytes)
         {
             Check(image.Sync(), "sync");
