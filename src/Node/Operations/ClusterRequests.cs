@@ -44,9 +44,12 @@ internal static class ClusterRequests
     {
         ClusterState state = await cluster.Metadata.ReadAsync(cancellationToken);
         return await cluster.ObserveAsync(
-            state, cluster.Metadata.Leader, _ => true, timeout, cancellationToken,
-            new ReportScope(state.Volume(volume)?.Id ?? ""));
+            state, cluster.Metadata.Leader, _ => true, timeout, cancellationToken, ScopeOf(state, volume));
     }
+
+    /// <summary>What the view of a volume needs. That of a service's volume depends on the others.</summary>
+    public static ReportScope? ScopeOf(ClusterState state, string volume) =>
+        state.ServiceOf(volume) is null ? new(state.Volume(volume)?.Id ?? "") : null;
 
     /// <summary>Reads the latest metadata, so it shows a change even if another node made it.</summary>
     public static async Task<VolumeView> ChangedVolumeAsync(

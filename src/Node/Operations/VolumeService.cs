@@ -31,8 +31,12 @@ internal sealed class VolumeService(
 
     public async Task<VolumeView> VolumeAsync(string volume, CancellationToken cancellationToken)
     {
-        ObservedCluster observed = await cluster.LookAsync(cancellationToken);
-        return observed.ViewOf(VolumeIn(observed.State, volume));
+        ClusterState state = cluster.Metadata.State;
+        VolumeRecord record = VolumeIn(state, volume);
+        ObservedCluster observed = await cluster.ObserveAsync(
+            state, cluster.Metadata.Leader, _ => true, QueryTimeout.Short, cancellationToken,
+            ClusterRequests.ScopeOf(state, volume));
+        return observed.ViewOf(record);
     }
 
     public async Task<VolumeView> CreateVolumeAsync(
