@@ -28,7 +28,7 @@ public sealed partial class Loop : IDisposable
     private const ulong NoOperation = 0;
 
     // The collector reads the whole table, so a larger one is made only when it is reserved.
-    private const int FirstOperations = 1 << 18;
+    private const int FirstOperations = 1 << 13;
 
     private readonly SlotTable<Operation> _operations;
     private readonly LoopMailbox _mailbox = new(MailboxLimit);
@@ -95,10 +95,6 @@ public sealed partial class Loop : IDisposable
         }
 
         _reserved += operations;
-        if (_reserved > _operations.Capacity)
-        {
-            _operations.Grow(Math.Min(2 * _reserved, Options.MaxOperations));
-        }
     }
 
     /// <summary>Releases slots from <see cref="Reserve"/>.</summary>
@@ -107,7 +103,7 @@ public sealed partial class Loop : IDisposable
 
     /// <summary>
     /// Starts an operation: it goes to the kernel with the next enter, together with all others of this
-    /// round. No allocation.
+    /// round. It allocates only if twice as many are in flight as ever before.
     /// </summary>
     /// <param name="entry">The entry; its user data is set here.</param>
     /// <param name="token">Passed to the callback.</param>
@@ -117,6 +113,11 @@ public sealed partial class Loop : IDisposable
         in SubmissionEntry entry, IRingCompletion handler, ulong token, bool isDisk = false)
     {
         AssertOwner();
+        if (_operations.RentedCount == _operations.Capacity)
+        {
+            _operations.Grow(Math.Min(2 * _operations.Capacity, Options.MaxOperations));
+        }
+
         ref Operation operation = ref _operations.Rent(out int slot);
         operation.Handler = handler;
         operation.Token = token;

@@ -32,12 +32,21 @@ public sealed partial class PayloadPool
         MakeArena();
     }
 
-    /// <summary>Creates a pool that borrows, and has no memory yet.</summary>
-    internal PayloadPool(long capacityBytes, Loop loop, int ownUnits, SharedBufferPool stock)
+    /// <summary>Creates a pool that borrows.</summary>
+    /// <param name="sureUnits">While it has fewer units, it asks the kernel if the stock is empty.</param>
+    internal PayloadPool(long capacityBytes, Loop loop, SharedBufferPool stock, int ownUnits, int sureUnits)
         : this(capacityBytes)
     {
         (_table, _ownUnits) = (loop.Buffers, ownUnits);
-        _loans = new Loans(stock, loop, new LoopTimer(OnTimer)) { Units = new PayloadUnit?[_units.Length] };
+        _loans = new Loans(stock, loop, new LoopTimer(OnTimer), sureUnits)
+        {
+            Units = new PayloadUnit?[_units.Length],
+        };
+        if (ownUnits > 0)
+        {
+            MakeArena();
+            stock.KeepReserve();
+        }
     }
 
     /// <summary>0, or −errno when the arena could not be locked (it works, but may be paged out).</summary>
@@ -47,22 +56,17 @@ public sealed partial class PayloadPool
     public int ExtraUnits { get; private set; }
 
     /// <summary>
-    /// Creates a pool that owns one largest block and borrows the rest from the process's stock. While the
-    /// stock is empty, requests take turns in that block, whatever other pools hold.
+    /// Creates a pool that is sure of one largest block and borrows the rest from the process's stock. While
+    /// the stock is empty, requests take turns in that block, whatever other pools hold.
     /// </summary>
     /// <param name="capacityBytes">The most that may be rented at once; at most 1 GiB.</param>
     /// <param name="loop">The loop; the caller is its thread.</param>
-    /// <param name="isLazy">Whether its own block is allocated only at the first rent.</param>
-    public static PayloadPool ForWrites(long capacityBytes, Loop loop, bool isLazy = false)
-    {
-        var pool = new PayloadPool(capacityBytes, loop, ownUnits: 1, SharedBufferPool.OfProcess);
-        if (!isLazy)
-        {
-            pool.MakeArena();
-        }
-
-        return pool;
-    }
+    /// <param name="isLazy">
+    /// Whether it borrows that block too, and asks the kernel for it if the stock is empty. Otherwise it owns
+    /// the block.
+    /// </param>
+    public static PayloadPool ForWrites(long capacityBytes, Loop loop, bool isLazy = false) =>
+        new(capacityBytes, loop, SharedBufferPool.OfProcess, ownUnits: isLazy ? 0 : 1, sureUnits: 1);
 
     /// <summary>
     /// Creates a pool that borrows all its memory, for callers that count on its capacity: if the stock is
@@ -71,7 +75,7 @@ public sealed partial class PayloadPool
     /// <param name="capacityBytes">The most that may be rented at once; at most 1 GiB.</param>
     /// <param name="loop">The loop; the caller is its thread.</param>
     public static PayloadPool ForReplies(long capacityBytes, Loop loop) =>
-        new(capacityBytes, loop, ownUnits: 0, SharedBufferPool.OfProcess);
+        new(capacityBytes, loop, SharedBufferPool.OfProcess, ownUnits: 0, sureUnits: int.MaxValue);
 
     /// <summary>Changes <see cref="ExtraUnits"/>. Blocks that are rented already stay so.</summary>
     /// <param name="units">How many more; negative for fewer. The sum is at most 1024.</param>
@@ -87,16 +91,12 @@ public sealed partial class PayloadPool
         NotifyWaiters();
     }
 
-    /// <summary>Frees the pool's own memory until the next rent, if no block is rented.</summary>
+    /// <summary>Frees the tables of a pool that has no memory now, until the next rent.</summary>
     public void Trim()
     {
-        if (FreeBytes == CapacityBytes && _order.Length > 0)
+        if (_ownUnits == 0 && FreeBytes == CapacityBytes && _order.Length > 0 && !_loans!.Timer.IsScheduled)
         {
-            FreeArena();
-            if (_loans is { Timer.IsScheduled: false })
-            {
-                MakeTables(0);
-            }
+            MakeTables(0);
         }
     }
 
@@ -143,14 +143,18 @@ public sealed partial class PayloadPool
     private bool TryProvide(int unit)
     {
         ObjectDisposedException.ThrowIf(_isDisposed, this);
-        if (unit < _ownUnits)
+        Loans loans = _loans!;
+        PayloadUnit? lent = loans.Stock.Lend();
+        if (lent is null && _units.Count(static memory => memory.LengthBytes > 0) < loans.SureUnits)
         {
-            MakeArena();
-            return true;
+            lent = loans.Stock.Make();
         }
 
-        Loans loans = _loans!;
-        PayloadUnit? lent = loans.Stock.Lend() ?? (_ownUnits == 0 ? loans.Stock.Make() : null);
+        if (loans.SureUnits < int.MaxValue)
+        {
+            loans.Stock.KeepReserve();
+        }
+
         if (lent is null ? !loans.IsRefused : !loans.Timer.IsScheduled)
         {
             loans.IsRefused = lent is null;
@@ -211,15 +215,10 @@ public sealed partial class PayloadPool
 
     private void MakeArena()
     {
-        if (_order.Length == 0)
-        {
-            MakeTables(PageCount);
-        }
-
+        MakeTables(PageCount);
         _arena = MemoryMapping.Allocate((long)_ownUnits * MaxBlockBytes, populate: true);
         LockResult = _arena.Lock();
         Register(_arena);
-        _loans?.Stock.KeepReserve();
     }
 
     private void Register(MemoryMapping arena)
@@ -247,7 +246,7 @@ public sealed partial class PayloadPool
     }
 
     /// <summary>What a pool has borrowed, by unit, and the timer that returns it or asks again.</summary>
-    private sealed record Loans(SharedBufferPool Stock, Loop Loop, LoopTimer Timer)
+    private sealed record Loans(SharedBufferPool Stock, Loop Loop, LoopTimer Timer, int SureUnits)
     {
         public required PayloadUnit?[] Units { get; set; }
 

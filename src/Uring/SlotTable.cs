@@ -3,10 +3,9 @@ using System.Runtime.CompilerServices;
 namespace Ublk.Uring;
 
 /// <summary>
-/// A fixed number of slots for operations in flight, rented and returned without allocation. The slot
-/// returned last is reused first, while it is still in the CPU cache. A slot is identified by its index, or
-/// by an id that changes with each reuse, so that late or duplicate completions are detected. Used on one
-/// thread.
+/// A fixed number of slots for operations in flight, which the first rent allocates. The slot returned last
+/// is reused first, while it is still in the CPU cache. A slot is identified by its index, or by an id that
+/// changes with each reuse, so that late or duplicate completions are detected. Used on one thread.
 /// </summary>
 /// <typeparam name="T">What a slot holds; all zero when the slot is rented.</typeparam>
 public sealed class SlotTable<T> where T : struct
@@ -14,21 +13,23 @@ public sealed class SlotTable<T> where T : struct
     private const int None = -1;
 
     private readonly string _content;
-    private Entry[] _entries;
+    private Entry[] _entries = [];
     private int _freeHead = None;
-    private int _usedCount; // Later slots are untouched, so unused capacity costs no memory.
 
     /// <summary>Creates the slots.</summary>
     /// <param name="capacity">How many, 0 or more.</param>
     /// <param name="content">What they hold, in the plural; for messages.</param>
     public SlotTable(int capacity, string content)
     {
-        _entries = new Entry[capacity];
+        Capacity = capacity;
         _content = content;
     }
 
     /// <summary>Total slots.</summary>
-    public int Capacity => _entries.Length;
+    public int Capacity { get; private set; }
+
+    /// <summary>The slots from this index on have never been rented.</summary>
+    public int UsedCount { get; private set; }
 
     /// <summary>Slots rented.</summary>
     public int RentedCount { get; private set; }
@@ -41,7 +42,7 @@ public sealed class SlotTable<T> where T : struct
     }
 
     /// <summary>Whether a slot is rented; for iterating over all slots.</summary>
-    public bool IsRented(int index) => _entries[index].IsRented;
+    public bool IsRented(int index) => index < UsedCount && _entries[index].IsRented;
 
     /// <summary>Takes a slot.</summary>
     /// <param name="index">The slot, until <see cref="Return"/>.</param>
@@ -102,24 +103,24 @@ public sealed class SlotTable<T> where T : struct
             entries[index].Generation == (uint)(id >> 32);
     }
 
-    /// <summary>Makes room for more. References to slots become invalid; indexes and ids stay.</summary>
-    internal void Grow(int capacity)
-    {
-        var larger = new Entry[capacity];
-        _entries.AsSpan(0, _usedCount).CopyTo(larger);
-        _entries = larger;
-    }
+    /// <summary>Makes room for more. A rent may then move the slots; indexes and ids stay.</summary>
+    internal void Grow(int capacity) => Capacity = capacity;
 
     private int UseNext()
     {
-        if (_usedCount == _entries.Length)
+        if (UsedCount == Capacity)
         {
             throw new InvalidOperationException(
-                $"all {_entries.Length} slots for {_content} are in use; more were started than reserved");
+                $"all {Capacity} slots for {_content} are in use; more were started than reserved");
         }
 
-        _entries[_usedCount].Next = None;
-        return _usedCount++;
+        if (UsedCount == _entries.Length)
+        {
+            Array.Resize(ref _entries, Capacity);
+        }
+
+        _entries[UsedCount].Next = None;
+        return UsedCount++;
     }
 
     private void ThrowFree(int index) =>

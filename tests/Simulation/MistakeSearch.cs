@@ -19,7 +19,7 @@ internal sealed class MistakeSearch(HistoryKind kind) : IDisposable
         Mistake.HoleOfSourceTrusted, Mistake.HoleNotSynced, Mistake.HoleNotCommitted, Mistake.HoleHidesWrite,
         Mistake.ScrubTrustsOneHole, Mistake.LossBeforeFence,
         Mistake.FollowerForgets, Mistake.FollowerStaysVoided, Mistake.UnsyncedIntentsSpared,
-        Mistake.SecondOutageWaits, Mistake.RejoinedVoidCounts,
+        Mistake.SecondOutageWaits, Mistake.RejoinedVoidCounts, Mistake.DroppedPayloadNotSent,
         Mistake.BacklogSentAtOnce, Mistake.BacklogOvertaken, Mistake.BacklogOutlivesSession,
         Mistake.FormerAnswersCount, Mistake.AppliedTwice, Mistake.AppliedClaimedAfterPowerLoss,
         Mistake.VoidForgotten, Mistake.NotVoided, Mistake.VoidedClaimsCount, Mistake.NoGap,

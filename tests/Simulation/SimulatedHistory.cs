@@ -39,6 +39,9 @@ internal readonly record struct SimulatedHistory(
     /// <inheritdoc cref="ClusterWorld.HolesSkipped"/>
     public int HolesSkipped { get; init; }
 
+    /// <inheritdoc cref="ClusterWorld.RelayedWrites"/>
+    public int RelayedWrites { get; init; }
+
     /// <inheritdoc cref="ClusterWorld.UnverifiedRot"/>
     public int UnverifiedRot { get; init; }
 

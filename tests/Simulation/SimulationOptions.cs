@@ -119,6 +119,13 @@ internal sealed partial record SimulationOptions
     /// </summary>
     public bool HasRemounts => Seed > 2_000_000 && Seed % 17 is >= 6 and <= 11;
 
+    /// <summary>
+    /// The bytes a second at which all links count as full, so that the writer relays; null if none does. No
+    /// seed that once found a bug is among these.
+    /// </summary>
+    public long? FullLinkRate => Seed > 3_000_000 && Seed % 19 is 2 or 3 or 7 or 13 or 17 &&
+        Kind == HistoryKind.Mixed ? 1L << 14 << (int)(Seed % 14) : null;
+
     /// <summary>Operations of the write window.</summary>
     public int WindowOperations { get; init; } = 256;
 

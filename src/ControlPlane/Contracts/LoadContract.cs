@@ -20,9 +20,11 @@ internal sealed record NodeCounters(
 /// <param name="Waiting">The requests that are not answered yet, by reason.</param>
 /// <param name="Departures">How often replicas left the stream, by reason.</param>
 /// <param name="ZeroCopyReads">The reads that needed no copy; all others were verified.</param>
+/// <param name="RelayedBytes">The written bytes that one peer has passed on to another.</param>
 internal sealed record VolumeCounters(
     string Volume, IReadOnlyList<RequestCounters> Requests, IReadOnlyList<WaitingRequests> Waiting,
-    IReadOnlyList<StreamDepartures>? Departures = null, long? ZeroCopyReads = null);
+    IReadOnlyList<StreamDepartures>? Departures = null, long? ZeroCopyReads = null,
+    long? RelayedBytes = null);
 
 /// <summary>How often a volume has stopped sending its writes to a replica, for one reason.</summary>
 /// <param name="Reason">

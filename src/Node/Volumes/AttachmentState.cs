@@ -22,6 +22,8 @@ internal sealed class AttachmentState(
 
     public bool IsReadOnly => request.IsReadOnly;
 
+    public bool IsDevice => request.IsDevice;
+
     /// <summary>The volume's ID. Epochs count for each ID: a later volume may have the same name.</summary>
     public string Id => id;
 

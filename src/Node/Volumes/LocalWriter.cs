@@ -82,7 +82,10 @@ internal sealed class LocalWriter(VolumeServices host, AttachmentState attachmen
             bool isWriteThrough = volume.Acknowledges == Acknowledgement.Durable ||
                 host.Run.IsWriteThrough(attachment.Name) || volume.NvmeExport() is { IsWriteThrough: true };
             _seat = host.Loops.AssignLoop(VolumePlaces.IdOf(volume));
-            _pool = await Loop.InvokeAsync(() => PayloadPool.ForWrites(host.WindowBytes, Loop));
+
+            // This kernel may write to a device because it has no memory left.
+            _pool = await Loop.InvokeAsync(
+                () => PayloadPool.ForWrites(host.WindowBytes, Loop, isLazy: !attachment.IsDevice));
             BlockLimits limits =
                 VolumeTarget.LimitsOf(volume.BlockBytes, volume.WasCreatedWithChecksums, MaxRequests);
             Switch = new SwitchedTarget(

@@ -34,7 +34,7 @@ internal static class MeterReadings
                 new("disconnected", volume.DeparturesFor(LeaveReason.Disconnected)),
                 new("failed", volume.DeparturesFor(LeaveReason.Failed)),
             ],
-            volume.Meter.ZeroCopyReads);
+            volume.Meter.ZeroCopyReads, volume.RelayedBytes);
     }
 
     public static ReplicaCounters Of(string volume, uint replica, DiskMeter meter) => new(

@@ -14,6 +14,8 @@ internal sealed class Repairs(ScrubWorld world)
     private readonly SortedSet<int> _regions = [];
     private ScrubRegion? _current;
 
+    public bool IsIdle => _current is null && _regions.Count == 0;
+
     public void Add(long region)
     {
         if (region < world.Regions)
@@ -25,7 +27,7 @@ internal sealed class Repairs(ScrubWorld world)
     /// <summary>Advances after a tick or another event.</summary>
     public void Step(VolumeMachine? volume, long now)
     {
-        if (volume is not { Stage: VolumeStage.Serving } || (_current is null && _regions.Count == 0))
+        if (volume is not { Stage: VolumeStage.Serving } || IsIdle)
         {
             _current = null;
             return;

@@ -263,6 +263,13 @@ public sealed partial class VolumePrimary : IVolumeEffects
         Step();
     }
 
+    /// <summary>
+    /// Until then it needs no tick, unless an event comes first. An idle volume needs only its heartbeats.
+    /// </summary>
+    public long NextTickAt(long now) =>
+        _volume is { IsUndecided: false } && !_membership.IsChanging && Degrading.Wanted is null &&
+        !_scrubs.Whole.IsRunning && _scrubs.Repairs.IsIdle ? _volume.NextTickAt(now) : now;
+
     /// <summary>Handles a timer tick.</summary>
     public void OnTick(long now)
     {

@@ -16,7 +16,7 @@ public sealed partial class ClusterVolumeTarget
     private long _hadLeaseAt;
 
     /// <summary>Whether the lease allows reads; false after half a second without one.</summary>
-    public bool HasLease => Now - _hadLeaseAt < NoticesLeaseNs;
+    public bool HasLease => IsLeased || Now - _hadLeaseAt < NoticesLeaseNs;
 
     /// <summary>For how long no other writer can serve the volume, unless this one releases it.</summary>
     public TimeSpan LeaseLeft => !IsLeased ? TimeSpan.Zero

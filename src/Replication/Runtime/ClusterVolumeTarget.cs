@@ -53,6 +53,8 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
 
     internal WriteRelay Relay => Writer.Relay;
 
+    private protected override bool MayRest => true;
+
     private protected override bool IsQuiet => _arePeersClosed && !WaitsForLocal;
 
     /// <summary>Connects to all replicas and begins to claim the volume.</summary>
@@ -91,7 +93,7 @@ public sealed partial class ClusterVolumeTarget : VolumeTarget
             (link as PeerLink)?.OnTick();
         }
 
-        Relay.OnTick(Volume?.Replicas);
+        Relay.OnTick(Volume?.Replicas, Now);
         StepExclusion();
         UpdateStatus();
     }

@@ -12,6 +12,9 @@ internal interface IWriterHome
     /// <summary>The writer's stage has changed.</summary>
     void OnStage(PrimaryStage stage);
 
+    /// <summary>An event has ended the rest that <see cref="WriterDriver.TryRest"/> began.</summary>
+    void OnAwake();
+
     /// <summary>The writer ends a session.</summary>
     void OnClosing(int place, CloseReason reason, string text);
 

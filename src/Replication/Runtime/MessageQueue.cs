@@ -1,3 +1,4 @@
+using System.Buffers;
 using Ublk.Uring;
 using Ublk.Wire.Messages;
 
@@ -14,7 +15,7 @@ internal delegate void ReleasePayload(in IoBuffer payload);
 /// <param name="release">Returns the payload of a dropped message.</param>
 internal sealed class MessageQueue(ReleasePayload release)
 {
-    private const int InitialBytes = 16 << 10;
+    private const int InitialBytes = 4 << 10;
 
     private readonly Queue<Frame> _frames = new(64);
     private byte[] _bytes = new byte[InitialBytes];
@@ -29,12 +30,24 @@ internal sealed class MessageQueue(ReleasePayload release)
     /// <typeparam name="T">Type of the message.</typeparam>
     public void Put<T>(in T message, in IoBuffer payload) where T : struct, IMessage<T>, allows ref struct
     {
-        if (_bytes.Length - _end < T.MaxBytes)
+        // A message with a list may be very long, but seldom is.
+        byte[]? lent = T.MaxBytes > InitialBytes ? ArrayPool<byte>.Shared.Rent(T.MaxBytes) : null;
+        int length = lent is null ? T.MaxBytes : MessageWriter.Write(message, lent);
+        if (_bytes.Length - _end < length)
         {
-            Array.Resize(ref _bytes, Math.Max(2 * _bytes.Length, _end + T.MaxBytes));
+            Array.Resize(ref _bytes, Math.Max(2 * _bytes.Length, _end + length));
         }
 
-        int length = MessageWriter.Write(message, _bytes.AsSpan(_end));
+        if (lent is null)
+        {
+            length = MessageWriter.Write(message, _bytes.AsSpan(_end));
+        }
+        else
+        {
+            lent.AsSpan(0, length).CopyTo(_bytes.AsSpan(_end));
+            ArrayPool<byte>.Shared.Return(lent);
+        }
+
         _frames.Enqueue(new Frame(length, payload));
         _end += length;
     }

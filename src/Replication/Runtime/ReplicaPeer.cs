@@ -275,7 +275,12 @@ internal sealed class ReplicaPeer : ISessionHandler, ISessionMemory, IReplicaSes
         _bulk = new IncomingBulk(_replica.Contention);
         _epoch = open.Epoch;
         _outbox = _server.OutboxOf(_replica);
-        _inbox = new RelayInbox(Session, _epoch, _replica.Memory);
+        var quota = new RelayQuota(_replica.Memory.Incoming!.CapacityBytes);
+        _inbox = new RelayInbox(_epoch, quota, _replica.Memory.Return, relayed =>
+        {
+            Session.Send(relayed);
+            Session.Flush();
+        });
         _number = _replica.Replica.Driver!.Open(this);
         return true;
     }

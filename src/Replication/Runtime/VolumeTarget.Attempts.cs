@@ -32,6 +32,9 @@ public abstract partial class VolumeTarget
 
     private protected bool IsStopping { get; private set; }
 
+    /// <summary>Whether its replicas get their ticks elsewhere, so that it may go without.</summary>
+    private protected virtual bool MayRest => false;
+
     /// <summary>Whether no replica or link uses the volume's memory any more, after closing.</summary>
     private protected abstract bool IsQuiet { get; }
 
@@ -60,6 +63,8 @@ public abstract partial class VolumeTarget
         Stop();
         GC.SuppressFinalize(this);
     }
+
+    void IWriterHome.OnAwake() => Loop.Schedule(_timer, _tick);
 
     void IWriterHome.OnStage(PrimaryStage stage)
     {
@@ -199,7 +204,13 @@ public abstract partial class VolumeTarget
         Waiting = CountWaiting();
         ReportChanges();
         EndIfQuiet();
-        if (!_stopped.Task.IsCompleted)
+        if (MayRest && !IsStopping && Writer.TryRest(out long until))
+        {
+            // Volumes that wake together share the loop's round, and its system call.
+            long tickNs = (long)_tick.TotalNanoseconds;
+            Loop.ScheduleAt(_timer, (until / tickNs + 1) * tickNs);
+        }
+        else if (!_stopped.Task.IsCompleted)
         {
             Loop.Schedule(_timer, _tick);
         }

@@ -71,6 +71,9 @@ public abstract partial class VolumeTarget : IBlockTarget, IBlockExtents, IWrite
     /// <summary>Counts the host's requests.</summary>
     public RequestMeter Meter { get; }
 
+    /// <summary>The written bytes that one peer has passed on to another. Any thread.</summary>
+    public long RelayedBytes => Writer.Relay.SavedBytes;
+
     /// <summary>The unanswered requests, as of the last tick. Any thread.</summary>
     public WaitCounts Waiting { get; private set; }
 

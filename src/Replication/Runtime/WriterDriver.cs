@@ -26,6 +26,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     private readonly LoopTimer _alarm;
     private readonly PeersFirst _peersFirst;
     private readonly MessageBacklogs _backlogs;
+    private readonly RelayLinks _relayLinks;
     private readonly long[] _departures = new long[Enum.GetValues<LeaveReason>().Length];
     private VolumePrimary? _primary;
     private Epoch _served;
@@ -35,6 +36,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     private bool _hasStageChanged;
     private bool _isFreed;
     private bool _isLocalGone;
+    private bool _isResting;
 
     /// <summary>Creates the driver; it sends nothing before <see cref="Begin"/>.</summary>
     /// <param name="loop">The loop; the caller is its thread.</param>
@@ -51,7 +53,8 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         _home = home;
         _payloads = new PayloadHolder(memory);
         _backlogs = new MessageBacklogs(this, memory.Return);
-        Relay = new WriteRelay(loop, links, memory);
+        _relayLinks = new RelayLinks(links, memory);
+        Relay = new WriteRelay(_relayLinks);
         _alarm = new LoopTimer(OnAlarm);
         _peersFirst = new PeersFirst(loop, turn, links);
         if (local is not null)
@@ -60,7 +63,6 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         }
     }
 
-    /// <summary>Every message goes through it.</summary>
     public WriteRelay Relay { get; }
 
     /// <summary>What the window grows from; null if it never does.</summary>
@@ -146,8 +148,17 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <summary>Handles a timer tick, once an attempt was begun.</summary>
     public void OnTick()
     {
+        _isResting = false;
         Primary.OnTick(Now);
         _backlogs.Trim(Now);
+    }
+
+    /// <summary>Whether it needs no tick before a later time, or before it calls its home.</summary>
+    public bool TryRest(out long until)
+    {
+        long now = Now;
+        until = HasBegun && !Relay.IsOn ? Primary.NextTickAt(now) : now;
+        return _isResting = until > now;
     }
 
     /// <inheritdoc/>
@@ -176,7 +187,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <summary>Ends all sessions: the next attempt begins with new ones.</summary>
     public void CloseAll(CloseReason reason, string text)
     {
-        Relay.End();
+        Relay.End(Now);
         foreach (IReplicaLink link in _links)
         {
             link.Close(reason, text);
@@ -257,7 +268,8 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     /// <param name="payload">Its payload, if any; ownership passes to the writer.</param>
     public void OnMessage(int place, scoped in MessageHead head, in IoBuffer payload)
     {
-        if (Relay.TryTake(place, head))
+        long now = Now;
+        if (Relay.TryTake(place, head, now))
         {
             return;
         }
@@ -268,13 +280,13 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         }
 
         _payloads.Hold(payload);
-        Primary.OnMessage(place, head, payload, Now);
+        Primary.OnMessage(place, head, payload, now);
     }
 
     /// <summary>A session has ended.</summary>
     public void OnSessionEnded(int place)
     {
-        Relay.Leave(place);
+        Relay.Leave(place, Now);
         Primary.OnSessionEnded(place, Now);
         _backlogs.Drop(place);
         _home.OnSessionEnded(place);
@@ -308,6 +320,11 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         for (int place = 0; place < _links.Length; place++)
         {
             wasAny |= _links[place].TryDeliver(place, this);
+        }
+
+        if (_isResting && !wasAny && !TryRest(out _))
+        {
+            _home.OnAwake();
         }
 
         if (wasAny || !_hasStageChanged)
@@ -391,9 +408,13 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
         {
             _backlogs.Put(place, message, payload);
         }
+        else if (Relay.IsOn)
+        {
+            Relay.Send(place, message, payload, Now);
+        }
         else
         {
-            Relay.Send(place, message, payload);
+            _relayLinks.Transmit(place, message, payload);
         }
     }
 
@@ -413,7 +434,7 @@ internal sealed class WriterDriver : IPrimaryEffects, ITurnParty, IHostReader
     void IPrimaryEffects.Close(int replica, CloseReason reason, string text)
     {
         _home.OnClosing(replica, reason, text);
-        Relay.Leave(replica);
+        Relay.Leave(replica, Now);
         _links[replica].Close(reason, text);
     }
 

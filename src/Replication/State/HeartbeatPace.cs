@@ -12,6 +12,9 @@ internal sealed class HeartbeatPace(long interval)
     private long _nextWithoutLease = long.MinValue;
     private int _halvings = 5;
 
+    /// <summary>When the next one is due, if there is a lease.</summary>
+    public long NextAt => _next;
+
     /// <summary>Whether one is due; it then counts as sent.</summary>
     /// <param name="hasLease">Whether reads may be served.</param>
     public bool TryBeat(bool hasLease, long now)

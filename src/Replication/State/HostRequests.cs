@@ -66,8 +66,8 @@ internal sealed class HostRequests
 {
     private readonly SlotTable<HostRequest> _slots;
     private readonly IVolumeEffects _effects;
-    private readonly Queue<HostAnswer> _answers;
-    private readonly Queue<IoBuffer> _payloads;
+    private readonly Queue<HostAnswer> _answers = new();
+    private readonly Queue<IoBuffer> _payloads = new();
     private bool _isDelivering;
 
     /// <summary>Creates an empty table.</summary>
@@ -76,15 +76,13 @@ internal sealed class HostRequests
     {
         _slots = new SlotTable<HostRequest>(capacity, "requests of the host");
         _effects = effects;
-        _answers = new Queue<HostAnswer>(capacity);
-        _payloads = new Queue<IoBuffer>(capacity);
     }
 
     /// <summary>Number of pending requests.</summary>
     public int Count => _slots.RentedCount;
 
-    /// <summary>Total number of slots.</summary>
-    public int Capacity => _slots.Capacity;
+    /// <inheritdoc cref="SlotTable{T}.UsedCount"/>
+    public int UsedCount => _slots.UsedCount;
 
     /// <summary>A request.</summary>
     public ref HostRequest this[int slot] => ref _slots[slot];

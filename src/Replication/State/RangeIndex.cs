@@ -4,7 +4,7 @@ namespace Ublk.Replication.State;
 /// Finds the operations in flight that overlap a range of the volume. The owner identifies an operation by a
 /// slot; the index keeps its range and sequence. A lookup takes a few steps however many are in flight,
 /// because each is indexed by the 1 MiB regions that it touches. The few that touch more than two are kept in
-/// a separate list. No allocation after construction.
+/// a separate list. Only the first operation allocates.
 /// </summary>
 public sealed class RangeIndex
 {
@@ -17,12 +17,13 @@ public sealed class RangeIndex
     // Above this many regions, walking all operations is cheaper than walking each region's list.
     private const long MaxRegionsWalked = 16;
 
-    private readonly Entry[] _entries;
-    private readonly Node[] _nodes;
-    private readonly int[] _heads;
+    private readonly int _slots;
     private readonly int _bucketMask;
     private readonly int _longList;
     private readonly int _allList;
+    private Entry[] _entries = [];
+    private Node[] _nodes = [];
+    private int[] _heads = [];
 
     /// <summary>Creates an index.</summary>
     /// <param name="slots">Number of slots, numbered from 0.</param>
@@ -32,10 +33,7 @@ public sealed class RangeIndex
         _bucketMask = buckets - 1;
         _longList = buckets;
         _allList = buckets + 1;
-        _heads = new int[buckets + 2];
-        Array.Fill(_heads, None);
-        _entries = new Entry[slots];
-        _nodes = new Node[slots * NodesPerSlot];
+        _slots = slots;
     }
 
     /// <summary>Number of indexed operations.</summary>
@@ -47,6 +45,13 @@ public sealed class RangeIndex
     /// <param name="lengthBytes">Length, above 0.</param>
     public void Add(int slot, ulong sequence, long offsetBytes, long lengthBytes)
     {
+        if (_heads.Length == 0)
+        {
+            (_entries, _nodes) = (new Entry[_slots], new Node[_slots * NodesPerSlot]);
+            _heads = new int[_allList + 1];
+            Array.Fill(_heads, None);
+        }
+
         ref Entry entry = ref _entries[slot];
         entry.Sequence = sequence;
         entry.Offset = offsetBytes;
@@ -70,12 +75,12 @@ public sealed class RangeIndex
     /// <summary>Removes an operation.</summary>
     public void Remove(int slot)
     {
-        ref Entry entry = ref _entries[slot];
-        if (entry.NodeCount == 0)
+        if (Count == 0 || _entries[slot].NodeCount == 0)
         {
             throw new InvalidOperationException($"slot {slot} is not in the index");
         }
 
+        ref Entry entry = ref _entries[slot];
         for (int i = 0; i < entry.NodeCount; i++)
         {
             Unlink(slot * NodesPerSlot + i);
@@ -95,6 +100,12 @@ public sealed class RangeIndex
     /// <returns>False when none touches it.</returns>
     public bool TryFindOverlap(long offsetBytes, long lengthBytes, ulong before, out int slot)
     {
+        if (Count == 0)
+        {
+            slot = None;
+            return false;
+        }
+
         var search = new Search(offsetBytes, offsetBytes + lengthBytes, before);
         long first = offsetBytes >> RegionShift;
         long last = (offsetBytes + lengthBytes - 1) >> RegionShift;

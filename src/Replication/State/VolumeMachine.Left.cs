@@ -15,7 +15,7 @@ public sealed partial class VolumeMachine
                 return false;
             }
 
-            for (int slot = 0; slot < _requests.Capacity; slot++)
+            for (int slot = 0; slot < _requests.UsedCount; slot++)
             {
                 if (_requests.IdAt(slot) != 0 && _requests[slot].IsReading)
                 {
@@ -51,7 +51,7 @@ public sealed partial class VolumeMachine
     /// <param name="take">Gets each request and its callback. Write payloads belong to the host.</param>
     public void TakeLeft(Action<BlockRequest, IBlockCompletion> take)
     {
-        for (int slot = 0; slot < _requests.Capacity && Stage == VolumeStage.GivenUp; slot++)
+        for (int slot = 0; slot < _requests.UsedCount && Stage == VolumeStage.GivenUp; slot++)
         {
             if (_requests.IdAt(slot) != 0)
             {

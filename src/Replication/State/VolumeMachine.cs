@@ -271,7 +271,7 @@ public sealed partial class VolumeMachine
     // A read whose buffer is being filled is answered when that has ended.
     private void AnswerAll(long deadline, BlockStatus status)
     {
-        for (int slot = 0; slot < _requests.Capacity && _requests.Count > 0; slot++)
+        for (int slot = 0; slot < _requests.UsedCount && _requests.Count > 0; slot++)
         {
             ulong id = _requests.IdAt(slot);
             if (id == 0 || _requests[slot].Deadline > deadline)
@@ -293,7 +293,7 @@ public sealed partial class VolumeMachine
     // for such a write, because their result is not yet known.
     private void FailWhatWaits()
     {
-        for (int slot = 0; slot < _requests.Capacity; slot++)
+        for (int slot = 0; slot < _requests.UsedCount; slot++)
         {
             ulong id = _requests.IdAt(slot);
             if (id != 0 && (_requests[slot].WaitsFor != 0 ||

@@ -283,7 +283,7 @@ internal sealed class VolumeReads
     private ReplicaMask Asked()
     {
         ReplicaMask asked = default;
-        for (int slot = 0; slot < _requests.Capacity; slot++)
+        for (int slot = 0; slot < _requests.UsedCount; slot++)
         {
             if (_requests.IdAt(slot) != 0 && _requests[slot].IsReading)
             {

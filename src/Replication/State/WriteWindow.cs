@@ -64,7 +64,10 @@ public struct WindowOperation
 /// </summary>
 public sealed class WriteWindow
 {
-    private WindowOperation[] _operations;
+    // Most volumes never need more, and all slots would take 0.2 MiB.
+    private const int FirstSlots = 256;
+
+    private WindowOperation[] _operations = [];
     private ulong _mask;
     private long _appendedBytes;
 
@@ -79,8 +82,6 @@ public sealed class WriteWindow
             throw new ArgumentException("not a power of two", nameof(maxOperations));
         }
 
-        _operations = new WindowOperation[maxOperations];
-        _mask = (ulong)maxOperations - 1;
         Base = Next = firstSequence;
         MaxOperations = maxOperations;
         MaxBytes = maxBytes;
@@ -159,7 +160,7 @@ public sealed class WriteWindow
 
         if (Count == _operations.Length)
         {
-            Resize(2 * Count);
+            Resize(Math.Max(2 * Count, Math.Min(FirstSlots, MaxOperations)));
         }
 
         ref WindowOperation place = ref _operations[(int)(Next & _mask)];

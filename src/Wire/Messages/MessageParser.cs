@@ -1,16 +1,17 @@
 using System.Buffers;
+using System.Numerics;
 
 namespace Ublk.Wire.Messages;
 
 /// <summary>
 /// Parses messages at the start of a stream. It uses no sockets, keeps no state between calls, never throws
-/// on a peer's input and never reads a payload. Its only memory is a buffer of
+/// on a peer's input and never reads a payload. Its only memory is a buffer of up to
 /// <see cref="MessageLimits.MaxListMessageBytes"/> for heads that span segments: at most
 /// <see cref="MessageLimits.MaxHeadBytes"/> of a data message are copied there. One per thread is enough.
 /// </summary>
 public sealed class MessageParser
 {
-    private readonly byte[] _gathered = new byte[MessageLimits.MaxListMessageBytes];
+    private byte[] _gathered = new byte[MessageLimits.MaxHeadBytes];
 
     /// <summary>Parses the first message of a stream.</summary>
     /// <param name="input">Received bytes, starting at the first byte of a message.</param>
@@ -24,6 +25,11 @@ public sealed class MessageParser
         while (head.Outcome == ParseOutcome.NeedMore && seen < Math.Min(input.Length, head.LimitBytes))
         {
             seen = Math.Min(input.Length, head.LimitBytes);
+            if (_gathered.Length < seen)
+            {
+                _gathered = new byte[BitOperations.RoundUpToPowerOf2((uint)seen)];
+            }
+
             Span<byte> gathered = _gathered.AsSpan(0, (int)seen);
             input.Slice(0, seen).CopyTo(gathered);
             head = Parse(gathered);

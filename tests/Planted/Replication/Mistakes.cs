@@ -289,6 +289,9 @@ internal enum Mistake
 
     /// <summary>What waited for a session is sent in a later one.</summary>
     BacklogOutlivesSession,
+
+    /// <summary>A relayed payload is taken to have arrived, because a later one has.</summary>
+    DroppedPayloadNotSent,
     /// <summary>
     /// All of a region is pushed although its source has not applied what its target has. Breaks section 7.
     /// </summary>

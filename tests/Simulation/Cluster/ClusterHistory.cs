@@ -91,6 +91,7 @@ internal sealed partial class ClusterHistory
                 history._hosts.Sum(host => host.Ring.MovesCutOff), history._world.Backlogs)
             {
                 HolesSkipped = history._world.HolesSkipped,
+                RelayedWrites = history._world.RelayedWrites,
                 UnverifiedRot = history._world.UnverifiedRot,
                 ExactReboots = history.ExactReboots,
                 SparingJoins = history._hosts.Sum(host => host.Watch.SparingJoins),

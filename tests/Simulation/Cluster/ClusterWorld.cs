@@ -92,6 +92,12 @@ internal sealed class ClusterWorld
     /// <inheritdoc cref="SimulatedHistory.Backlogs"/>
     public int Backlogs { get; set; }
 
+    /// <summary>How many writes have reached a replica with a payload from its peer.</summary>
+    public int RelayedWrites { get; set; }
+
+    /// <summary>The node of each replica that there ever was.</summary>
+    public Dictionary<ReplicaId, int> Homes { get; } = [];
+
     public VolumeId Volume { get; } = new(7);
 
     public int MaxHotGrains { get; init; }

@@ -43,17 +43,24 @@ internal sealed partial class PrimaryHost
             return true;
         }
 
+        return false;
+    }
+
+    private void CheckOrder<T>(int place, in T message) where T : struct, IMessage<T>, allows ref struct
+    {
         if (typeof(T) == typeof(Write))
         {
             CheckInFlight(place, Unsafe.As<T, Write>(ref Unsafe.AsRef(in message)).Sequence.Value);
+        }
+        else if (typeof(T) == typeof(WriteHead))
+        {
+            CheckInFlight(place, Unsafe.As<T, WriteHead>(ref Unsafe.AsRef(in message)).Write.Sequence.Value);
         }
         else if (_sessions[place]!.IsOpen && _flights[place].Sent is > 0 and ulong sent &&
             PositionOf(message) > sent)
         {
             throw new HistoryException($"{T.Kind} for replica {place} overtakes operation {sent + 1}");
         }
-
-        return false;
     }
 
     private static ulong PositionOf<T>(T message) where T : struct, IMessage<T>, allows ref struct =>

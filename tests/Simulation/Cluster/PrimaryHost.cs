@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using Ublk.Replication.Primary;
 using Ublk.Replication.Runtime;
+using Ublk.Replication.Runtime.Relaying;
 using Ublk.Replication.State;
 using Ublk.Tests.Simulation.Judge;
 using Ublk.Tests.Simulation.Network;
@@ -41,6 +42,7 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
         Options = options;
         Stream = world.Options.Kind == HistoryKind.Snapshots ? new StreamLog(options.BlockBytes) : null;
         _backlogs = new MessageBacklogs(this, world.Memory.Return);
+        _relay = new WriteRelay(this) { LeastPayloadBytes = 2 * options.BlockBytes };
         Machine = new VolumePrimary(options, this);
         for (int place = 0; place < options.Members.Count; place++)
         {
@@ -145,6 +147,7 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
     public void Close()
     {
         IsOver = true;
+        _relay.End(Now);
         foreach (SessionEnd? session in _sessions)
         {
             CloseOpen(session);
@@ -175,6 +178,11 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
         if (IsOver || place < 0)
         {
             _world.Memory.Return(payload);
+            return;
+        }
+
+        if (_relay.TryTake(place, head, Now))
+        {
             return;
         }
 
@@ -218,7 +226,7 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
 
         LastHeartbeat = typeof(T) == typeof(Heartbeat) ? Now : LastHeartbeat;
         CopiesPushed += typeof(T) == typeof(CopyChunk) ? 1 : 0;
-        OpenTo(replica)?.Send(message);
+        Forward(replica, message, default);
     }
 
     void IReplicaSender.Send<T>(int replica, in T message, in IoBuffer payload)
@@ -230,7 +238,7 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
 
         CopiesPushed += typeof(T) == typeof(CopyChunk) ? 1 : 0;
         PushedBytes += typeof(T) == typeof(CopyChunk) ? payload.LengthBytes : 0;
-        OpenTo(replica)?.Send(message, payload);
+        Forward(replica, message, payload);
     }
 
     void IPrimaryEffects.SendBytes<T>(int replica, in T message, ReadOnlySpan<byte> payload)
@@ -241,7 +249,9 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
         }
 
         CopiesAsked += typeof(T) == typeof(CopyRequest) ? 1 : 0;
-        OpenTo(replica)?.SendRented(message, _world.Memory.Copy(payload));
+        IoBuffer copy = _world.Memory.Copy(payload);
+        Forward(replica, message, copy);
+        _world.Memory.Return(copy);
     }
 
     void IPrimaryEffects.Cork(ReplicaMask replicas)
@@ -256,6 +266,7 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
     void IPrimaryEffects.Close(int replica, CloseReason reason, string text)
     {
         _world.Note($"primary {Options.Epoch} closes {replica}: {reason}, {text}");
+        _relay.Leave(replica, Now);
         SessionEnd? session = _sessions[replica];
         if (session is not null)
         {
@@ -368,6 +379,7 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
     private void Lose(int place)
     {
         _sessions[place] = null;
+        _relay.Leave(place, Now);
         Machine.OnSessionEnded(place, Now);
         _backlogs.Drop(place);
         _flights[place] = default;
@@ -386,8 +398,13 @@ internal sealed partial class PrimaryHost : ISessionHandler, IPrimaryEffects
     {
         if (!IsOver)
         {
-            Machine.OnTick(Now);
-            _world.OnPrimaryEvent(this);
+            if (_relay.IsOn || Now >= Machine.NextTickAt(Now))
+            {
+                Machine.OnTick(Now);
+                _relay.OnTick(Machine.Volume?.Replicas, Now);
+                _world.OnPrimaryEvent(this);
+            }
+
             Tick();
         }
     });

@@ -46,6 +46,7 @@ internal sealed partial class ReplicaHost
         _world.Note($"replica {Place} closes {session}: {reason}, {text}");
         if (_sessions.Remove(session, out SessionEnd? end))
         {
+            EndRelay(session);
             end.Close();
         }
     }

@@ -38,6 +38,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
         Place = place;
         Member = member;
         Watch = new ReplicaWatch(world, place);
+        world.Homes[member.Replica] = node.Index;
         _superblock = new Superblock
         {
             Identity = new ReplicaIdentity(
@@ -190,7 +191,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     public void Close()
     {
         Machine = null;
-        _sessions.Clear();
+        ForgetSessions();
         _hostReads.Clear();
     }
 
@@ -199,7 +200,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
     {
         ReplicaMachine? removed = Machine;
         Machine = null;
-        _sessions.Clear();
+        ForgetSessions();
         removed?.Checksums.HostReads.FailWaiting();
     }
 
@@ -232,7 +233,10 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
             Watch.Released();
         }
 
-        Machine.OnMessage(number, head, payload, Now);
+        if (TakeRelayed(number, session, head, payload))
+        {
+            Machine.OnMessage(number, head, payload, Now);
+        }
     }
 
     public void OnEnded(SessionEnd session)
@@ -240,6 +244,7 @@ internal sealed partial class ReplicaHost : ISessionListener, ISessionHandler, I
         int number = NumberOf(session);
         if (number != 0 && _sessions.Remove(number))
         {
+            EndRelay(number);
             Machine?.OnSessionEnded(number, Now);
         }
     }

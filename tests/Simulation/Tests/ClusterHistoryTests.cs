@@ -100,6 +100,15 @@ public sealed class ClusterHistoryTests : IDisposable
     }
 
     [Fact]
+    public void HistoriesWithFullLinksRelayWrites()
+    {
+        int hits = Enumerable.Range(0, 30).Count(number =>
+            SimulatedHistory.Run(HistoryKind.Mixed, 3_000_007 + 19 * (ulong)number, _pools)
+                .RelayedWrites > 0);
+        Assert.InRange(hits, 8, 30);
+    }
+
+    [Fact]
     public void HistoriesLoseImagesAndOutlivePowerCuts()
     {
         SimulatedHistory[] histories = [.. Enumerable.Range(1_000_001, 40)

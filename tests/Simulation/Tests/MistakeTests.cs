@@ -87,6 +87,10 @@ public sealed class MistakeTests : IDisposable
     public void AMistakeOfBacklogsIsSeen(string mistake) =>
         Assert.NotEqual(0ul, _search.Find(Enum.Parse<Mistake>(mistake), 5 * Seeds, first: 1_000_001).Seed);
 
+    [Fact]
+    public void AMistakeOfTheRelayIsSeen() =>
+        Assert.NotEqual(0ul, _search.Find(Mistake.DroppedPayloadNotSent, 5 * Seeds, first: 3_000_001).Seed);
+
     // Only seeds above a million lose images.
     [Fact]
     public void AnImageThatIsNotCheckedIsSeen() =>

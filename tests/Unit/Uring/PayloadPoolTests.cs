@@ -219,20 +219,18 @@ public sealed class PayloadPoolTests
     }
 
     [Fact]
-    public void ALazyArenaIsThereWhileSomebodyHasABlock()
+    public void ALazyPoolHasMemoryOnlyWhileSomebodyHasABlock()
     {
         using Loop loop = TestLoop.Create();
         using var pool = PayloadPool.ForWrites(MiB, loop, isLazy: true);
         for (int round = 0; round < 2; round++)
         {
-            Assert.Equal(16, loop.Buffers.FreeCount);
             Assert.True(pool.TryRent(4096, out IoBuffer buffer));
-            Assert.True(buffer.TableIndex >= 0 && pool.Owns(buffer));
             pool.Trim();
-            Assert.Equal(15, loop.Buffers.FreeCount);
+            Assert.True(pool.Owns(buffer));
             pool.Return(buffer);
+            loop.Until(() => !pool.Owns(buffer));
             pool.Trim();
-            Assert.False(pool.Owns(buffer));
         }
 
         AssertWhole(pool);

@@ -76,10 +76,26 @@ public sealed class SharedBufferPoolTests : IDisposable
     }
 
     [Fact]
+    public void ALazyPoolIsSureOfOneUnitWhateverOthersHold()
+    {
+        using Loop loop = TestLoop.Create();
+        using var pool = new PayloadPool(2 * MiB, loop, _stock, ownUnits: 0, sureUnits: 1);
+
+        // The stock's thread waits for this lock, so the stock stays empty.
+        lock (_kernel)
+        {
+            Taker first = new(pool, 1), second = new(pool, 1);
+            Assert.True(first.HasAll && !second.HasAll);
+            first.ReturnAll();
+            Assert.True(second.HasAll);
+        }
+    }
+
+    [Fact]
     public void AUnitWithARentedBlockIsNeverLentAgain()
     {
         using Loop loop = TestLoop.Create();
-        using var pool = new PayloadPool(2 * MiB, loop, ownUnits: 0, _stock);
+        using var pool = new PayloadPool(2 * MiB, loop, _stock, ownUnits: 0, sureUnits: int.MaxValue);
         Assert.True(pool.TryRent(4096, out IoBuffer head));
         Assert.True(pool.TryRent(4096, out IoBuffer kept));
         Assert.True(pool.TryRent(MiB, out IoBuffer whole));
@@ -95,7 +111,7 @@ public sealed class SharedBufferPoolTests : IDisposable
     public void AnExtendedPoolRentsMoreOnlyWhileItIsExtended()
     {
         using Loop loop = TestLoop.Create();
-        using var pool = new PayloadPool(2 * MiB, loop, ownUnits: 1, _stock);
+        using var pool = new PayloadPool(2 * MiB, loop, _stock, ownUnits: 1, sureUnits: 1);
         var account = new PayloadAccount(pool);
         var taker = new Taker(pool, 9);
         loop.Until(() => taker.Blocks.Count == 2);
@@ -123,7 +139,7 @@ public sealed class SharedBufferPoolTests : IDisposable
         Assert.Equal(32 * MiB, budget.Lend(second, 100 * MiB));
     }
 
-    private PayloadPool Pool(Loop loop) => new(40 * MiB, loop, ownUnits: 1, _stock);
+    private PayloadPool Pool(Loop loop) => new(40 * MiB, loop, _stock, ownUnits: 1, sureUnits: 1);
 
     private MemoryMapping Allocate(long bytes)
     {

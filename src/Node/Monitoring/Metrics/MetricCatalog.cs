@@ -27,6 +27,10 @@ internal static class MetricCatalog
         "qublk_zero_copy_reads_total", Counter, "Reads that needed no copy; all others were verified.",
         "volume");
 
+    public static Metric RelayedBytes { get; } = new(
+        "qublk_relayed_bytes_total", Counter,
+        "Written bytes that one peer has passed on to another, because the host's link was full.", "volume");
+
     public static Metric Departures { get; } = new(
         "qublk_stream_departures_total", Counter,
         "Times that a replica was no longer sent the volume's writes.", "volume", "reason");
@@ -183,7 +187,7 @@ internal static class MetricCatalog
     public static IReadOnlyList<Metric> OfNode { get; } =
     [
         Requests, RequestFailures, RequestBytes, RequestDuration, RequestsWaiting, Departures,
-        ZeroCopyReads, DiskSyncDuration, DiskSize,
+        ZeroCopyReads, RelayedBytes, DiskSyncDuration, DiskSize,
         DiskFree, DiskPromised, NodeDiskSize, NodeDiskFree, NodeDiskPromised, NodeDiskState, ImageExtents,
         LoopBusy, GcPauses, GcCollections, CertificateExpiry,
         HasLeader, IsLeader, FailoverDuration, ScrubSuccess, DrillSuccess, Build,

@@ -25,6 +25,7 @@ internal static class NodeSamples
         }
 
         yield return new(MetricCatalog.ZeroCopyReads, [volume.Volume], volume.ZeroCopyReads ?? 0);
+        yield return new(MetricCatalog.RelayedBytes, [volume.Volume], volume.RelayedBytes ?? 0);
         foreach (WaitingRequests waiting in volume.Waiting)
         {
             yield return new(MetricCatalog.RequestsWaiting, [volume.Volume, waiting.Reason], waiting.Count);

@@ -1,33 +1,30 @@
 using Ublk.Uring;
 using Ublk.Wire.Ids;
 using Ublk.Wire.Messages;
-using Ublk.Wire.Sessions;
 
 namespace Ublk.Replication.Runtime.Relaying;
 
 /// <summary>
 /// The payloads that a peer has passed on to a replica, until the writer sends their operations. The replica
-/// never acts on a peer's word: order and checksums come from the writer. Used on the loop's thread.
+/// never acts on a peer's word: order and checksums come from the writer. A pure state machine.
 /// </summary>
-/// <param name="writer">The writer's session.</param>
-internal sealed class RelayInbox(Session writer, Epoch epoch, VolumeMemory memory)
+/// <param name="tell">Sends a message to the writer.</param>
+internal sealed class RelayInbox(Epoch epoch, RelayQuota quota, ReleasePayload release, Action<Relayed> tell)
 {
     private readonly Queue<(Sequence Sequence, IoBuffer Payload)> _payloads = new();
-    private readonly RelayQuota _quota = new(memory.Incoming!);
     private Sequence _last;
 
     /// <summary>Tells the writer of a payload, and takes ownership of it; false if it is of no use.</summary>
     public bool TryKeep(in Write write, in IoBuffer payload)
     {
-        bool isKept = write.Epoch == epoch && write.Sequence > _last && _quota.TryAdd(payload);
+        bool isKept = write.Epoch == epoch && write.Sequence > _last && quota.TryAdd(payload);
         if (isKept)
         {
             _last = write.Sequence;
             _payloads.Enqueue((write.Sequence, payload));
         }
 
-        writer.Send(new Relayed(epoch, isKept ? write.Sequence : Sequence.None));
-        writer.Flush();
+        tell(new Relayed(epoch, isKept ? write.Sequence : Sequence.None));
         return isKept;
     }
 
@@ -54,14 +51,14 @@ internal sealed class RelayInbox(Session writer, Epoch epoch, VolumeMemory memor
     {
         while (_payloads.Count > 0 && _payloads.Peek().Sequence.Value <= sequence)
         {
-            memory.Return(Dequeue());
+            release(Dequeue());
         }
     }
 
     private IoBuffer Dequeue()
     {
         IoBuffer payload = _payloads.Dequeue().Payload;
-        _quota.Remove(payload);
+        quota.Remove(payload);
         return payload;
     }
 }

@@ -18,7 +18,7 @@ internal sealed class RelayLink(Loop loop, ServedReplica source, ReplicaId targe
     // It bounds every wait of the session too, and outlasts the writer's first pauses.
     private const long IdleLimitNs = 3_000_000_000;
 
-    private readonly RelayQuota _quota = new(source.Memory.Incoming!);
+    private readonly RelayQuota _quota = new(source.Memory.Incoming!.CapacityBytes);
     private ConnectionContext? _connection;
     private Session? _session;
     private Task _run = Task.CompletedTask;

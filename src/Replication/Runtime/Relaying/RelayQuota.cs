@@ -6,14 +6,14 @@ namespace Ublk.Replication.Runtime.Relaying;
 /// Keeps the payloads that wait in a relay within half of the units of their pool. So the writer's own
 /// session always gets memory again, also for its longest payload.
 /// </summary>
-internal sealed class RelayQuota(PayloadPool pool)
+internal sealed class RelayQuota(long poolBytes)
 {
     private readonly Dictionary<int, int> _blocksByUnit = [];
 
     public bool TryAdd(in IoBuffer payload)
     {
         if (!_blocksByUnit.TryGetValue(payload.Unit, out int blocks) &&
-            _blocksByUnit.Count >= pool.CapacityBytes / PayloadPool.MaxBlockBytes / 2)
+            _blocksByUnit.Count >= poolBytes / PayloadPool.MaxBlockBytes / 2)
         {
             return false;
         }

@@ -8,24 +8,20 @@ using Ublk.Wire.Messages;
 namespace Ublk.Replication.Runtime.Relaying;
 
 /// <summary>
-/// Sends a writer's messages over its links. While its node's link is full, a long payload goes only to one
-/// replica, which passes it on to the target. The target's messages wait here, in order, until it has that
-/// payload; so to the state machines this is a delay in the network (docs/internals/loops.md, "Relayed
-/// writes"). Used on the loop's thread, within a turn.
+/// While a writer's link is full, a long payload goes only to one replica, which passes it on to the target.
+/// The target's messages wait here, in order, until it has that payload; so to the other machines this is a
+/// delay in the network (docs/internals/loops.md, "Relayed writes"). A pure state machine; times are in
+/// nanoseconds.
 /// </summary>
 internal sealed class WriteRelay : IReplicaSender
 {
-    private const int LeastPayloadBytes = 64 << 10;
-
     // Until a payload has reached the target through its peer, one in each such time is sent both ways.
     private const long ProbeNs = 100_000_000;
 
     // If the target has fallen behind, its peer's messages wait for it, but well below the limit of silence.
     private const long CatchUpLimitNs = 250_000_000;
 
-    private readonly Loop _loop;
-    private readonly IReplicaLink[] _links;
-    private readonly VolumeMemory _memory;
+    private readonly IRelayEffects _effects;
     private readonly MessageBacklogs _held;
     private readonly Queue<(ulong Sequence, int Bytes)> _awaited = new();
     private readonly Queue<ulong> _arrived = new();
@@ -34,28 +30,33 @@ internal sealed class WriteRelay : IReplicaSender
     private CatchUp? _catchUp;
     private ulong _newest;
     private ulong _firstRelayed = ulong.MaxValue;
+    private long _now;
     private long _askedAt = long.MinValue / 2;
 
-    public WriteRelay(Loop loop, IReplicaLink[] links, VolumeMemory memory)
+    public WriteRelay(IRelayEffects effects)
     {
-        (_loop, _links, _memory) = (loop, links, memory);
-        _held = new MessageBacklogs(this, memory.Return);
+        _effects = effects;
+        _held = new MessageBacklogs(this, effects.Release);
     }
 
+    /// <summary>Shorter payloads are sent to both replicas.</summary>
+    public int LeastPayloadBytes { get; init; } = 64 << 10;
+
+    /// <summary>While it is not, messages may bypass it.</summary>
     public bool IsOn => _route is not null || _catchUp is not null;
 
+    /// <inheritdoc cref="RelayPolicy.SavedBytes"/>
     public long SavedBytes => _policy.SavedBytes;
-
-    private long Now => _loop.NowNs;
 
     // Whether a payload has reached the target through its peer.
     private bool IsProven => _firstRelayed != ulong.MaxValue;
 
     /// <summary>Sends a message over an open link.</summary>
     /// <param name="payload">A share of its payload, if any; ownership passes to the link.</param>
-    public void Send<T>(int place, in T message, in IoBuffer payload)
+    public void Send<T>(int place, in T message, in IoBuffer payload, long now)
         where T : struct, IMessage<T>, allows ref struct
     {
+        _now = now;
         if (payload.LengthBytes >= LeastPayloadBytes && TakesPart(place) &&
             MessageBacklogs.AsWrite(message) is { } write)
         {
@@ -78,8 +79,9 @@ internal sealed class WriteRelay : IReplicaSender
     }
 
     /// <summary>Sees a message of a replica, and returns whether it is for the relay alone.</summary>
-    public bool TryTake(int place, scoped in MessageHead head)
+    public bool TryTake(int place, scoped in MessageHead head, long now)
     {
+        _now = now;
         if (place == _route?.Target && head.Kind == MessageKind.Relayed)
         {
             OnRelayed(place, head.Read<Relayed>().Sequence.Value);
@@ -91,7 +93,7 @@ internal sealed class WriteRelay : IReplicaSender
         else if (place == _catchUp?.Behind && head.Kind == MessageKind.Applied &&
             head.Read<Applied>().Sequence.Value >= _catchUp.Through)
         {
-            End();
+            End(_now);
         }
 
         return head.Kind == MessageKind.Relayed;
@@ -99,49 +101,52 @@ internal sealed class WriteRelay : IReplicaSender
 
     /// <summary>Starts or ends the relay.</summary>
     /// <param name="replicas">Null before the volume is served.</param>
-    public void OnTick(ReplicaTable? replicas)
+    public void OnTick(ReplicaTable? replicas, long now)
     {
-        if (Now >= _catchUp?.Until)
+        _now = now;
+        if (_now >= _catchUp?.Until)
         {
-            End();
+            End(_now);
         }
         else if (_route is null)
         {
-            _held.Trim(Now);
+            _held.Trim(_now);
             StartIfLinkIsFull(replicas);
         }
-        else if (!_policy.IsWorthwhile(isAwaiting: _awaited.Count > 0, Now))
+        else if (!_policy.IsWorthwhile(isAwaiting: _awaited.Count > 0, _now))
         {
-            End();
+            End(_now);
         }
     }
 
     /// <param name="via">The place that passes payloads on.</param>
     /// <param name="bytesPerSecond">The rate of each without the relay.</param>
-    public void Start(int via, int target, long bytesPerSecond)
+    public void Start(int via, int target, long bytesPerSecond, long now)
     {
-        (VolumeId volume, ReplicaId replica) = ((PeerLink)_links[target]).Replica;
+        _now = now;
+        (VolumeId volume, ReplicaId replica) = _effects.NameOf(target);
         _route = new Route(via, target, volume, replica);
-        _policy.OnStart(bytesPerSecond, Now);
+        _policy.OnStart(bytesPerSecond, _now);
         SendUpToAwaited(target);
     }
 
     /// <summary>Ends the relay if a place takes part in it, whose session ends.</summary>
-    public void Leave(int place)
+    public void Leave(int place, long now)
     {
         if (TakesPart(place) || _catchUp is not null)
         {
-            End();
+            End(now);
         }
     }
 
     /// <summary>Sends what waits, with its payloads.</summary>
-    public void End()
+    public void End(long now)
     {
+        _now = now;
         if (_catchUp is { Ahead: var ahead })
         {
             _catchUp = null;
-            _held.HoldAbove(ahead, ulong.MaxValue, Now);
+            _held.HoldAbove(ahead, ulong.MaxValue, _now);
         }
 
         if (_route is { Target: var target })
@@ -150,13 +155,13 @@ internal sealed class WriteRelay : IReplicaSender
             SendUpToAwaited(target);
             _arrived.Clear();
             (_route, _newest, _firstRelayed) = (null, 0, ulong.MaxValue);
-            _policy.OnEnd(Now);
+            _policy.OnEnd(_now);
         }
     }
 
     void IReplicaSender.Send<T>(int replica, in T message)
     {
-        if (_links[replica].IsOpen)
+        if (_effects.IsOpen(replica))
         {
             Transmit(replica, message, default);
         }
@@ -164,10 +169,9 @@ internal sealed class WriteRelay : IReplicaSender
 
     void IReplicaSender.Send<T>(int replica, in T message, in IoBuffer payload)
     {
-        if (_links[replica].IsOpen)
+        if (_effects.IsOpen(replica))
         {
-            _memory.Share(payload);
-            Transmit(replica, message, payload);
+            Transmit(replica, message, _effects.Share(payload));
         }
     }
 
@@ -178,20 +182,16 @@ internal sealed class WriteRelay : IReplicaSender
     private void Transmit<T>(int place, in T message, in IoBuffer payload)
         where T : struct, IMessage<T>, allows ref struct
     {
-        if (payload.LengthBytes == 0)
+        if (payload.LengthBytes > 0 && place == _route?.Target &&
+            MessageBacklogs.AsWrite(message) is { } write && HasArrived(write))
         {
-            _links[place].Send(message);
-        }
-        else if (place == _route?.Target && MessageBacklogs.AsWrite(message) is { } write &&
-            HasArrived(write))
-        {
-            _policy.OnSaved(payload.LengthBytes, Now);
-            _memory.Return(payload);
-            _links[place].Send(new WriteHead(write));
+            _policy.OnSaved(payload.LengthBytes, _now);
+            _effects.Release(payload);
+            _effects.Transmit(place, new WriteHead(write), default);
         }
         else
         {
-            _links[place].Send(message, payload);
+            _effects.Transmit(place, message, payload);
         }
     }
 
@@ -208,7 +208,7 @@ internal sealed class WriteRelay : IReplicaSender
 
     private void StartIfLinkIsFull(ReplicaTable? replicas)
     {
-        if (replicas is null || !_policy.MayStart(Now))
+        if (replicas is null || !_policy.MayStart(_now))
         {
             return;
         }
@@ -216,7 +216,7 @@ internal sealed class WriteRelay : IReplicaSender
         (int Place, long Rate)? other = null;
         foreach (int place in replicas.Counting & replicas.InStream)
         {
-            if (_links[place] is not PeerLink { IsOpen: true, FullBytesPerSecond: { } rate })
+            if (_effects.FullRateOf(place) is not { } rate)
             {
                 continue;
             }
@@ -225,7 +225,8 @@ internal sealed class WriteRelay : IReplicaSender
             {
                 // A relay that fails sets its target back, so that must be the replica that is ahead.
                 bool isAhead = replicas[place].Applied >= replicas[first].Applied;
-                Start(isAhead ? first : place, isAhead ? place : first, (rate + firstRate) / 2);
+                (int via, int target) = isAhead ? (first, place) : (place, first);
+                Start(via, target, (rate + firstRate) / 2, _now);
                 return;
             }
 
@@ -241,17 +242,17 @@ internal sealed class WriteRelay : IReplicaSender
         {
             if (_awaited.Count == 0)
             {
-                _policy.OnProgress(Now);
+                _policy.OnProgress(_now);
             }
 
             _awaited.Enqueue((sequence, write.LengthBytes));
         }
 
         _newest = Math.Max(_newest, sequence);
-        if (place == route.Via && (IsProven ? sequence >= _firstRelayed : Now - _askedAt >= ProbeNs))
+        if (place == route.Via && (IsProven ? sequence >= _firstRelayed : _now - _askedAt >= ProbeNs))
         {
-            _askedAt = Now;
-            _links[place].Send(new Relay(write.Epoch, route.Volume, route.Replica));
+            _askedAt = _now;
+            _effects.Transmit(place, new Relay(write.Epoch, route.Volume, route.Replica), default);
         }
     }
 
@@ -260,7 +261,7 @@ internal sealed class WriteRelay : IReplicaSender
         // The first awaited payload may still be queued behind earlier writes.
         if (applied <= _awaited.Peek().Sequence)
         {
-            _policy.OnProgress(Now);
+            _policy.OnProgress(_now);
         }
 
         long lag = 0;
@@ -272,11 +273,11 @@ internal sealed class WriteRelay : IReplicaSender
         // Both ways share the target's link, so it would not catch up if only late payloads came from here.
         if (!_policy.ToleratesLag(lag))
         {
-            End();
+            End(_now);
 
             // TCP would let the peer's connection keep its larger share, until the target leaves the stream.
-            _catchUp = new CatchUp(route.Via, route.Target, applied, Now + CatchUpLimitNs);
-            _held.HoldAbove(route.Via, applied, Now);
+            _catchUp = new CatchUp(route.Via, route.Target, applied, _now + CatchUpLimitNs);
+            _held.HoldAbove(route.Via, applied, _now);
         }
     }
 
@@ -297,14 +298,14 @@ internal sealed class WriteRelay : IReplicaSender
         while (_awaited.Count > 0 && _awaited.Peek().Sequence <= sequence)
         {
             _ = _awaited.Dequeue();
-            _policy.OnProgress(Now);
+            _policy.OnProgress(_now);
         }
 
         SendUpToAwaited(target);
     }
 
     private void SendUpToAwaited(int target) =>
-        _held.HoldAbove(target, _awaited.Count > 0 ? _awaited.Peek().Sequence - 1 : ulong.MaxValue, Now);
+        _held.HoldAbove(target, _awaited.Count > 0 ? _awaited.Peek().Sequence - 1 : ulong.MaxValue, _now);
 
     private sealed record Route(int Via, int Target, VolumeId Volume, ReplicaId Replica);
 

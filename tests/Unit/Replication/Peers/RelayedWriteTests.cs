@@ -82,7 +82,7 @@ public sealed class RelayedWriteTests
     {
         if (!world.Volume.Relay.IsOn)
         {
-            world.Volume.Relay.Start(Via, Target, bytesPerSecond: 16 << 20);
+            world.Volume.Relay.Start(Via, Target, bytesPerSecond: 16 << 20, world.Loop.NowNs);
         }
 
         while (world.OpenCount < 8 && world.TryWrite(maxBlocks: world.Random.Next(2) == 0 ? 16 : 256))
