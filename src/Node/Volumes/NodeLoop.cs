@@ -88,9 +88,11 @@ internal sealed class NodeLoop
 
     /// <summary>Creates connections from this loop to the volume's loop on another node.</summary>
     /// <param name="peer">The other node.</param>
-    public IConnectionFactory FactoryFor(VolumeRecord volume, uint peer) => new TlsConnectionFactory(
-        DrillVolume.Is(volume) ? new GatedFactory(_factory, this, peer) : _factory,
-        _options.Tls with { ServerName = NodeLoops.NameOf(VolumePlaces.IdOf(volume)) }, _time);
+    public IConnectionFactory FactoryFor(VolumeRecord volume, uint peer) => new QueuedFactory(
+        new TlsConnectionFactory(
+            DrillVolume.Is(volume) ? new GatedFactory(_factory, this, peer) : _factory,
+            _options.Tls with { ServerName = NodeLoops.NameOf(VolumePlaces.IdOf(volume)) }, _time),
+        _options.Handshakes.GetOrAdd(peer, _ => new SemaphoreSlim(QueuedFactory.AtOnce)));
 
     /// <summary>Ends the thread of a loop that has served nothing yet.</summary>
     public Task EndThreadAsync() => _thread.StopAsync();

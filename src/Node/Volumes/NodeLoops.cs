@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Globalization;
 using System.Net;
 using Microsoft.AspNetCore.Connections;
@@ -31,6 +32,9 @@ internal sealed record NodeLoopOptions
 
     /// <summary>TLS for incoming and outgoing connections.</summary>
     public required TlsOptions Tls { get; init; }
+
+    /// <summary>The turns of <see cref="QueuedFactory"/> for each peer, which all loops share.</summary>
+    public ConcurrentDictionary<uint, SemaphoreSlim> Handshakes { get; } = [];
 
     /// <summary>The directory of live pages, on a memory filesystem.</summary>
     public required string LiveDirectory { get; init; }

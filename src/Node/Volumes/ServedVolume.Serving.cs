@@ -13,7 +13,6 @@ internal sealed partial class ServedVolume
     private static readonly TimeSpan s_pendingPause = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan s_restPause = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_attemptPause = TimeSpan.FromMilliseconds(200);
-    private static readonly TimeSpan s_askLimit = TimeSpan.FromMilliseconds(300);
     private static readonly TimeSpan s_releasePause = TimeSpan.FromMilliseconds(150);
 
     private IsolationWatch Isolation => field ??= new(_host, _local, _isResumed);
@@ -198,8 +197,7 @@ internal sealed partial class ServedVolume
 
     // Replicas know whether another node was given the volume, but only the metadata knows of a forced detach
     // with no new writer. If the metadata has no leader, devices do not wait for one.
-    private async Task<ClusterState> AskAsync() =>
-        await _host.TryReadAsync(s_askLimit, _ending.Token) ?? _host.Metadata.State;
+    private Task<ClusterState> AskAsync() => _host.AskAsync(_ending.Token);
 
     private async Task StartFrontendsAsync()
     {
@@ -241,8 +239,7 @@ internal sealed partial class ServedVolume
     private async Task<string?> LossInAsync(ClusterState state)
     {
         string? loss = _attachment.LossIn(state);
-        bool hasUsers = IsServed || (_isResumed && _host.Run.ServerOf(Name) is not null);
-        if (loss is null && hasUsers && !_local.IsReleased)
+        if (loss is null && (IsServed || _hasFormerUsers) && !_local.IsReleased)
         {
             loss = await Isolation.LookAsync(state, state.Volume(Name), _ending.Token);
             IsAbandoned = loss is not null;
@@ -253,11 +250,16 @@ internal sealed partial class ServedVolume
 
     private async Task FollowAsync()
     {
-        CancellationToken ending = _ending.Token;
+        using var over = CancellationTokenSource.CreateLinkedTokenSource(_ending.Token);
+        CancellationToken ending = over.Token;
+        Task concerned = Task.CompletedTask;
         try
         {
             while (!ending.IsCancellationRequested)
             {
+                // Before the state is read, so that no change can fall between the two.
+                concerned = concerned.IsCompleted
+                    ? _host.UntilConcernedAsync(Name, _host.Metadata.State, ending) : concerned;
                 ClusterState state = _host.Metadata.State;
                 if (await LossInAsync(state) is { } why)
                 {
@@ -265,14 +267,15 @@ internal sealed partial class ServedVolume
                     return;
                 }
 
-                Task due = await StepAsync(state);
-                using var looked = CancellationTokenSource.CreateLinkedTokenSource(ending);
-                await Task.WhenAny(due, _host.UntilConcernedAsync(Name, state, looked.Token));
-                await looked.CancelAsync();
+                await Task.WhenAny(await StepAsync(state), concerned);
             }
         }
         catch (OperationCanceledException) when (ending.IsCancellationRequested)
         {
+        }
+        finally
+        {
+            await over.CancelAsync();
         }
     }
 

@@ -35,6 +35,7 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
     private Task _standbyStart = Task.CompletedTask;
     private long _filledBytes;
     private bool _isResumed;
+    private bool _hasFormerUsers;
 
     private ServedVolume(VolumeServices host, PeerAttachRequest peerRequest, string id)
     {
@@ -190,12 +191,13 @@ internal sealed partial class ServedVolume : IServedVolume, IDisposable
         AttachmentRecord before = volume.Attachment!;
         PeerAttachRequest peerRequest = PeerAttachRequest.As(volume.Name, before) with { TakesOver = true };
         var served = new ServedVolume(host, peerRequest, volume.Id);
-        ServedLife former = AttachmentRules.FormerOf(
-            before, host.Run.ServerOf(volume.Name), host.Lives.IsDead);
+        ServedLife? server = host.Run.ServerOf(volume.Name);
+        ServedLife former = AttachmentRules.FormerOf(before, server, host.Lives.IsDead);
         served._attachment.IsRecorded = before.Nonce == host.Nonce;
         served._attachment.Epochs = served._attachment.IsRecorded
             ? new EpochBlock(before.Epoch) : EpochBlock.OfFormerLife(before.Epoch, former.Epoch);
         served._isResumed = !served._attachment.IsRecorded;
+        served._hasFormerUsers = served._isResumed && server is not null;
         served._attachment.Reason = served._attachment.IsRecorded ? before.Reason : null;
         served._attachment.Known = volume.Epoch;
         served._attachment.Former = former.Nonce;

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Identity;
@@ -13,6 +14,10 @@ namespace Ublk.Node.Volumes;
 /// <summary>What all attachments of a node share.</summary>
 internal sealed record VolumeServices
 {
+    private static readonly TimeSpan s_askLimit = TimeSpan.FromMilliseconds(300);
+
+    private SharedRead? _reads;
+
     public required NodeId Node { get; init; }
 
     /// <summary>The current and earlier runs of the daemon.</summary>
@@ -66,6 +71,16 @@ internal sealed record VolumeServices
     /// <summary>Publishes a volume event and logs it.</summary>
     /// <param name="kind">The event kind, in kebab-case.</param>
     public void Tell(string volume, EventKind kind, string text) => Log.Tell(Events, volume, kind, text);
+
+    /// <summary>For a volume that begins here; this node's copy if no leader answers soon.</summary>
+    public async Task<ClusterState> AskAsync(CancellationToken ending)
+    {
+        Task<ClusterState?> read = LazyInitializer
+            .EnsureInitialized(ref _reads, () => new(() => TryReadAsync(s_askLimit, CancellationToken.None)))
+            .NextAsync();
+        await read.WaitAtMostAsync(s_askLimit, Time, ending);
+        return (read.IsCompleted ? await read : null) ?? Metadata.State;
+    }
 
     /// <summary>The current metadata; null if no leader has answered in time.</summary>
     public async Task<ClusterState?> TryReadAsync(TimeSpan limit, CancellationToken ending)
