@@ -29,6 +29,16 @@ internal sealed class Attendance(PrimaryOptions options)
     /// <summary>A replica has sent a message.</summary>
     public void Hear(int place, long now) => _sheets[place].HeardAt = now;
 
+    /// <summary>Credits what a replica has sent since the last tick.</summary>
+    public void Credit(VolumeMachine volume, int place, long now)
+    {
+        ref Sheet sheet = ref _sheets[place];
+        if (!sheet.IsStuck(volume, place, now, options.AnswerLimitNs) && volume.Replicas.Useful.Has(place))
+        {
+            sheet.WorkedAt = Math.Max(sheet.WorkedAt, sheet.HeardAt);
+        }
+    }
+
     /// <summary>Brings the sets up to date.</summary>
     public void OnTick(VolumeMachine volume, long now)
     {
@@ -43,13 +53,8 @@ internal sealed class Attendance(PrimaryOptions options)
         _tickedAt = now;
         for (int place = 0; place < _sheets.Length; place++)
         {
+            Credit(volume, place, now);
             ref Sheet sheet = ref _sheets[place];
-            bool isStuck = sheet.IsStuck(volume, place, now, options.AnswerLimitNs);
-            if (volume.Replicas.Useful.Has(place) && !isStuck)
-            {
-                sheet.WorkedAt = Math.Max(sheet.WorkedAt, sheet.HeardAt);
-            }
-
             bool isPresent = now - sheet.WorkedAt < times.SilenceNs;
             bool isInSync = isPresent && volume.Replicas.Counting.Has(place);
             sheet.InSyncSince = isInSync ? sheet.InSyncSince : now;

@@ -25,6 +25,10 @@ internal sealed class Regrouping(PrimaryOptions options, IPrimaryEffects effects
     /// <inheritdoc cref="Attendance.Hear"/>
     public void Hear(int place, long now) => _attendance.Hear(place, now);
 
+    /// <summary>A replica is about to leave. The last tick of an idle volume may be long ago.</summary>
+    public void OnLeaving(VolumeMachine volume, int place, long now) =>
+        _attendance.Credit(volume, place, now);
+
     /// <summary>Ends the epoch if only an exclusion lets the volume go on.</summary>
     public void OnTick(VolumeMachine volume, long now)
     {

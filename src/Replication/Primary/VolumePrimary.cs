@@ -120,6 +120,7 @@ public sealed partial class VolumePrimary : IVolumeEffects
 
         if (_volume is not null)
         {
+            _regrouping.OnLeaving(_volume, place, now);
             _volume.OnReplicaLost(place, now);
             _reads.OnLost(place, read => _volume.OnReadEnded(read, place, BlockStatus.Gone, now));
         }

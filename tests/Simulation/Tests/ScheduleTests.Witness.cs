@@ -100,11 +100,16 @@ public sealed partial class ScheduleTests
     private static void AShortRestartExcludesNobody(ClusterHistory h)
     {
         BeginWritten(h);
-        h.Kill(1);
-        h.Pass(500);
-        h.Restart(1);
-        h.Pass(LongMs);
-        Expect(h.Exclusions == 0 && IsServedWith(h, 0, 1), "both still vote");
+
+        // The later ones meet an idle volume, at several moments between two of its heartbeats.
+        for (int round = 0; round < 6; round++)
+        {
+            h.Kill(1);
+            h.Pass(800);
+            h.Restart(1);
+            h.Pass(LongMs + 90 * round);
+            Expect(h.Exclusions == 0 && IsServedWith(h, 0, 1), "both still vote");
+        }
     }
 
     private static void TheHostDiesAndTheOtherTakesOver(ClusterHistory h)
