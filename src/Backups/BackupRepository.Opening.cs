@@ -117,7 +117,7 @@ internal sealed partial class BackupRepository
             {
                 return await Store.GetAsync(key, ended);
             }
-            catch (IOException failure) when (failure is not IHasExitCode)
+            catch (IOException failure) when (failure is not (S3.S3Exception or StoreGoneException))
             {
                 return null;
             }
@@ -132,7 +132,7 @@ internal sealed partial class BackupRepository
             }
             catch (IOException)
             {
-                return; // A store that refuses, or does not answer, says nothing about its objects.
+                return; // A store that refuses or is gone says nothing about its objects.
             }
 
             bool isDamaged =

@@ -28,21 +28,26 @@ internal sealed class ReplicaService(ClusterAccess cluster, JobRegistry jobs)
 
     public async Task<JobView> ScrubAsync(string volume, CancellationToken cancellationToken)
     {
-        VolumeRecord record = await cluster.ReadVolumeAsync(volume, cancellationToken);
+        VolumeRecord record = await ChangeableAsync(volume, cancellationToken);
+        bool hasBegun = false;
         if (record.Attachment is { } attachment)
         {
             try
             {
                 await cluster.AskAsync(attachment.Node, NodeRpcs.Scrub, new(volume), cancellationToken);
+                hasBegun = true;
             }
-            catch (CommandException) when (attachment.IsTemporary)
+            catch (CommandException refusal) when (
+                attachment.IsTemporary && refusal.Code is ExitCode.Busy or ExitCode.NotFound)
             {
                 // That writer may be leaving. The job then attaches another.
             }
         }
-        else if (!record.ImageDamage().Any() && !record.Snapshots.Any(record.IsDamaged))
+
+        bool isDamaged = record.ImageDamage().Any() || record.Snapshots.Any(record.IsDamaged);
+        if (!hasBegun && !isDamaged && record.Incompleteness is { } why)
         {
-            _ = (await ChangeableAsync(volume, cancellationToken)).Filled();
+            throw new CommandException(ExitCode.Busy, why);
         }
 
         return await BeginAsync(

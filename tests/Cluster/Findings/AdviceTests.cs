@@ -20,8 +20,6 @@ public sealed class AdviceTests
         await MendAsync(alpha, "volume attach db --node beta --nbd", "volume move");
         await MendAsync(alpha, $"volume attach db --node beta --nbd {alpha.Run}/other.nbd", "volume detach");
         await FollowAsync(alpha, "volume unshare db beta", "volume detach");
-        await MendAsync(alpha, "volume scrub db", "volume attach");
-        await alpha.DoAsync("volume", "detach", "db");
         await MendAsync(alpha, "volume move db beta", "volume attach");
         await alpha.DoAsync("volume", "detach", "db");
         await FollowAsync(alpha, "volume share db alpha", "volume attach");
