@@ -27,7 +27,7 @@ public sealed partial class Loop : IDisposable
     // User data of entries whose completion is ignored: no slot has the id 0.
     private const ulong NoOperation = 0;
 
-    // The collector reads the whole table, so a larger one is made only when it is reserved.
+    // The collector reads the whole table, so a larger one is made only when it is needed.
     private const int FirstOperations = 1 << 13;
 
     private readonly SlotTable<Operation> _operations;

@@ -147,10 +147,17 @@ public sealed partial class PayloadPool
         PayloadUnit? lent = loans.Stock.Lend();
         if (lent is null && _units.Count(static memory => memory.LengthBytes > 0) < loans.SureUnits)
         {
-            lent = loans.Stock.Make();
+            try
+            {
+                lent = loans.Stock.Make();
+            }
+            catch (SystemCallException) when (loans.MayWait)
+            {
+                // The timer asks again.
+            }
         }
 
-        if (loans.SureUnits < int.MaxValue)
+        if (loans.MayWait)
         {
             loans.Stock.KeepReserve();
         }
@@ -251,5 +258,8 @@ public sealed partial class PayloadPool
         public required PayloadUnit?[] Units { get; set; }
 
         public bool IsRefused { get; set; }
+
+        /// <summary>Whether it is for writes, which can wait, and for which a reserve is kept.</summary>
+        public bool MayWait => SureUnits < int.MaxValue;
     }
 }

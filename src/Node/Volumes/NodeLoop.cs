@@ -43,7 +43,7 @@ internal sealed class NodeLoop
             Contention = options.Contention,
             FindPeer = (volume, replica) => options.FindPeer?.Invoke(volume, replica, this),
         });
-        _factory = new ResolvingFactory(new RingConnectionFactory(Transport));
+        _factory = new ResolvingFactory(new RingConnectionFactory(Transport), time);
     }
 
     /// <summary>The loop.</summary>

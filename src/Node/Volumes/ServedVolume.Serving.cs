@@ -66,7 +66,7 @@ internal sealed partial class ServedVolume
     // The read tells the former writer at once. If that releases the volume first, no lease must expire.
     private async Task AwaitReleaseAsync()
     {
-        _ = await AskAsync();
+        _ = await _host.AskAsync(_ending.Token);
         await Task.Delay(s_releasePause, _host.Time);
     }
 
@@ -135,7 +135,7 @@ internal sealed partial class ServedVolume
             await AwaitReleaseAsync();
         }
 
-        Task<ClusterState> asked = AskAsync();
+        Task<ClusterState> asked = _host.AskAsync(_ending.Token);
         if (_local.Target is null)
         {
             await _local.BeginAsync();
@@ -194,10 +194,6 @@ internal sealed partial class ServedVolume
             });
         }
     }
-
-    // Replicas know whether another node was given the volume, but only the metadata knows of a forced detach
-    // with no new writer. If the metadata has no leader, devices do not wait for one.
-    private Task<ClusterState> AskAsync() => _host.AskAsync(_ending.Token);
 
     private async Task StartFrontendsAsync()
     {

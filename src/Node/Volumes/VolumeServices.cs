@@ -1,5 +1,4 @@
 using Microsoft.Extensions.Logging;
-using Ublk.Common;
 using Ublk.ControlPlane.Contracts;
 using Ublk.ControlPlane.Control;
 using Ublk.ControlPlane.Identity;
@@ -72,13 +71,16 @@ internal sealed record VolumeServices
     /// <param name="kind">The event kind, in kebab-case.</param>
     public void Tell(string volume, EventKind kind, string text) => Log.Tell(Events, volume, kind, text);
 
-    /// <summary>For a volume that begins here; this node's copy if no leader answers soon.</summary>
+    /// <summary>
+    /// The metadata for a volume that begins here. Replicas know whether another node was given it, but only
+    /// the metadata knows of a forced detach with no new writer. Devices do not wait for a leader.
+    /// </summary>
     public async Task<ClusterState> AskAsync(CancellationToken ending)
     {
         Task<ClusterState?> read = LazyInitializer
             .EnsureInitialized(ref _reads, () => new(() => TryReadAsync(s_askLimit, CancellationToken.None)))
             .NextAsync();
-        await read.WaitAtMostAsync(s_askLimit, Time, ending);
+        await ((Task)read).WaitAsync(ending).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return (read.IsCompleted ? await read : null) ?? Metadata.State;
     }
 

@@ -80,15 +80,11 @@ public sealed class SharedBufferPoolTests : IDisposable
     {
         using Loop loop = TestLoop.Create();
         using var pool = new PayloadPool(2 * MiB, loop, _stock, ownUnits: 0, sureUnits: 1);
-
-        // The stock's thread waits for this lock, so the stock stays empty.
-        lock (_kernel)
-        {
-            Taker first = new(pool, 1), second = new(pool, 1);
-            Assert.True(first.HasAll && !second.HasAll);
-            first.ReturnAll();
-            Assert.True(second.HasAll);
-        }
+        _refuses = true;
+        Taker first = new(pool, 1), second = new(pool, 1);
+        Assert.True(first.HasAll && !second.HasAll);
+        first.ReturnAll();
+        Assert.True(second.HasAll);
     }
 
     [Fact]
@@ -146,7 +142,8 @@ public sealed class SharedBufferPoolTests : IDisposable
         Assert.False(_kernel.IsHeldByCurrentThread, "the loop waits for the kernel");
         lock (_kernel)
         {
-            MemoryMapping mapping = MemoryMapping.Allocate(_refuses ? long.MaxValue : bytes);
+            bool isRefused = _refuses && Thread.CurrentThread.Name == "qublk-memory";
+            MemoryMapping mapping = MemoryMapping.Allocate(isRefused ? long.MaxValue : bytes);
             _mappings.Enqueue(mapping);
             return mapping;
         }
