@@ -10,6 +10,8 @@
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=eng/lib/cluster.sh
 . "$root/eng/lib/cluster.sh"
+# shellcheck source=eng/lib/csi.sh
+. "$root/eng/lib/csi.sh"
 
 # An emulated daemon restarts in 3 s, but has taken 18. The volume must not be released meanwhile.
 export QUBLK_NO_NETNS=1 QUBLK_SILENCE=40s
@@ -18,27 +20,6 @@ modprobe dm_crypt
 allow_hung_tasks
 nodes=3
 trap '(($? == 0)) || tail -n 15 "$cluster"/?/log' EXIT
-
-# csi NODE SERVICE METHOD REQUEST: a gRPC call by other programs than ours. Prints the reply, or the error.
-csi() {
-    local protoc=(protoc -I "$root/src/Csi/Protocol" csi.proto) file length
-    file=$(mktemp)
-    "${protoc[@]}" "--encode=csi.v1.$3Request" <<<"$4" >"$file.message"
-    length=$(stat -c %s "$file.message")
-    { printf %b "$(printf '\\0\\0\\0\\x%x\\x%x' $((length >> 8)) $((length & 255)))" && cat "$file.message"; } >"$file"
-    # A kubelet too repeats a call that ends with UNAVAILABLE.
-    for _ in 1 2 3 4 5; do
-        curl --silent --http2-prior-knowledge --unix-socket "$cluster/$1/$2.sock" --data-binary "@$file" \
-            --header 'content-type: application/grpc' --dump-header "$file.head" --output "$file.reply" \
-            "http://localhost/csi.v1.$2/$3"
-        grep -q '^grpc-status: 14' "$file.head" || break
-    done
-    if ! grep -q '^grpc-status: 0' "$file.head"; then
-        grep '^grpc-' "$file.head"
-        return 1
-    fi
-    tail -c +6 "$file.reply" | "${protoc[@]}" "--decode=csi.v1.$3Response"
-}
 
 # The plugin dies after as many of its programs as /tmp/steps says. Emulated daemons would need half a minute
 # for each LUKS header of the usual 16 MiB.
