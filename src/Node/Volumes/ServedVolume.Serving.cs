@@ -247,15 +247,14 @@ internal sealed partial class ServedVolume
     private async Task FollowAsync()
     {
         using var over = CancellationTokenSource.CreateLinkedTokenSource(_ending.Token);
-        CancellationToken ending = over.Token;
         Task concerned = Task.CompletedTask;
         try
         {
-            while (!ending.IsCancellationRequested)
+            while (!over.IsCancellationRequested)
             {
                 // Before the state is read, so that no change can fall between the two.
                 concerned = concerned.IsCompleted
-                    ? _host.UntilConcernedAsync(Name, _host.Metadata.State, ending) : concerned;
+                    ? _host.UntilConcernedAsync(Name, _host.Metadata.State, over.Token) : concerned;
                 ClusterState state = _host.Metadata.State;
                 if (await LossInAsync(state) is { } why)
                 {
@@ -266,7 +265,7 @@ internal sealed partial class ServedVolume
                 await Task.WhenAny(await StepAsync(state), concerned);
             }
         }
-        catch (OperationCanceledException) when (ending.IsCancellationRequested)
+        catch (OperationCanceledException) when (over.IsCancellationRequested)
         {
         }
         finally
