@@ -148,8 +148,7 @@ internal static partial class ClusterMachine
         BackupHistory own = isForeign ? known : known.After(record.Work, result, volume.BackupSchedule);
         VolumeRecord next = named.Aggregate(
             own == known ? volume : volume with { Backups = own }, (changed, one) => WithHistory(
-                changed, one.Schedule.Name!,
-                one.History.After(record.Work, result, one.Schedule) with { Damaged = null }));
+                changed, one.Schedule.Name!, one.History.After(record.Work, result, one.Schedule)));
         return ReferenceEquals(next, volume) ? Change.Nothing : To(state, next);
     }
 
